@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 	"github.com/orderworker/orderworker/testenv/history"
 )
 

@@ -3,7 +3,7 @@ package cosmosdb
 import (
 	"math"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
 // The request charges follow published examples. A point read of 1 KB is 1 and of 100 KB is 10, a

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
 // database is a database and its containers. The account's lock guards it.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
 // definition is what a container's properties mean.

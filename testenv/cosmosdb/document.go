@@ -3,7 +3,7 @@ package cosmosdb
 import (
 	"fmt"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
 // document is a document as a client sent it. The object is nil when it cannot be read, and err

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 	"github.com/orderworker/orderworker/testenv/history"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
 // readAccount describes the account. Every region has the same address.

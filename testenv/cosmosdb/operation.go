@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
 // maxItem is the size of the largest document and of the largest request, in bytes.

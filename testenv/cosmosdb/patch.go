@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/query"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/query"
 )
 
 // maxPatch is how many steps a patch may have.

@@ -1,6 +1,6 @@
 package cosmosdb
 
-import "github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+import "github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 
 // planOf is the plan of a query in the form that the clients read (PartitionedQueryExecutionInfo).
 // All keys are in the one range that a container has.

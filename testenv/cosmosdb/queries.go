@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/query"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/query"
 )
 
 // maxPage is the size at which a page of results ends, in bytes.

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 	"github.com/orderworker/orderworker/testenv/history"
 )
 

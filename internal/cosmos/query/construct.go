@@ -1,6 +1,6 @@
 package query
 
-import "github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+import "github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 
 type (
 	arrayOf  []expression

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/query"
+	"github.com/orderworker/orderworker/internal/cosmos/query"
 )
 
 func TestArrayContains_PartialMatch(t *testing.T) {

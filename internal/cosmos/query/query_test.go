@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/query"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/query"
 )
 
 func object(t testing.TB, text string) *jsondoc.Object {

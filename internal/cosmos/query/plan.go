@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orderworker/orderworker/testenv/cosmosdb/internal/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
 // orderFilter is where a client puts the condition by which it goes on after a page.

@@ -149,6 +149,7 @@ func (l *DeadLetter) Received() *azservicebus.ReceivedMessage {
 	m := &azservicebus.ReceivedMessage{
 		RawAMQPMessage:        annotated(l.Message),
 		ApplicationProperties: l.Message.ApplicationProperties,
+		DeadLetterReason:      new(l.Reason()),
 		DeliveryCount:         l.Deliveries() + 1,
 		ContentType:           p.ContentType,
 		Subject:               p.Subject,

@@ -21,6 +21,7 @@ type claimMember struct {
 	Number       int          `json:"number"`
 	LeaseSeconds int64        `json:"leaseSeconds"`
 	Released     bool         `json:"released,omitempty"`
+	DeadLettered bool         `json:"deadLettered,omitempty"`
 	Steps        []stepMember `json:"steps,omitempty"`
 }
 
@@ -57,8 +58,14 @@ func (s *Store) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, err
 // has expired.
 func (d document) claim(request map[string]json.RawMessage, now time.Time) *worker.ClaimRecord {
 	m := valueOf[claimMember](request[memberClaim])
-	c := &worker.ClaimRecord{Number: m.Number, Lease: time.Duration(m.LeaseSeconds) * time.Second, Released: m.Released,
-		ETag: d.etag(), Since: d.modifiedAt()}
+	c := &worker.ClaimRecord{
+		Number:       m.Number,
+		Lease:        time.Duration(m.LeaseSeconds) * time.Second,
+		Released:     m.Released,
+		DeadLettered: m.DeadLettered,
+		ETag:         d.etag(),
+		Since:        d.modifiedAt(),
+	}
 	c.Over = c.Lease <= 0 || now.Sub(c.Since) > c.Lease+leaseMargin
 	return c
 }
@@ -94,7 +101,7 @@ func (k *committer) isStored(r *worker.Record) bool {
 	c := k.commit.Claim
 	fresh := c.Lease == 0 || !r.Claim.Over && time.Since(r.Claim.Since) < c.Lease/3
 	return fresh && r.Claim.Released == c.Released && r.Claim.Lease == c.Lease &&
-		slices.Equal(encodeSteps(r.Steps), encodeSteps(k.commit.Steps))
+		r.Claim.DeadLettered == c.DeadLettered && slices.Equal(encodeSteps(r.Steps), encodeSteps(k.commit.Steps))
 }
 
 // replaceClaim lets the plan replace this version of the record, or create it where there is none.

@@ -79,6 +79,7 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 			Number:       c.Claim.Number,
 			LeaseSeconds: int64(c.Claim.Lease / time.Second),
 			Released:     c.Claim.Released,
+			DeadLettered: c.Claim.DeadLettered,
 			Steps:        encodeSteps(c.Steps),
 		}
 	}

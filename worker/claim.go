@@ -30,7 +30,7 @@ type ClaimPolicy int
 
 const (
 	// TakeOver runs the handler again with Message.Claim.Previous set. Use it if external calls are
-	// idempotent.
+	// idempotent. Once the result of a run is dead-lettered, only an operator can start another.
 	TakeOver ClaimPolicy = iota
 	// Intervene dead-letters the message as ClaimExpired, for an operator to resolve.
 	Intervene
@@ -90,10 +90,13 @@ func InDoubt(err error) error {
 type ClaimRecord struct {
 	// Number counts the claims of the message, from 1.
 	Number int
-	// Lease is how long the claim lasts from Since on, in whole seconds. Zero: it has ended.
+	// Lease is how long the claim lasts after Since, in whole seconds, or zero if it has ended.
 	Lease time.Duration
 	// Released is true if the attempt had no effect. The record then counts as absent.
 	Released bool
+	// DeadLettered is true if the message was dead-lettered with this claim in doubt. [TakeOver]
+	// then does not apply to its duplicates.
+	DeadLettered bool
 	// ETag is the version of the record. A write replaces this version only; without one it creates
 	// the record.
 	ETag string

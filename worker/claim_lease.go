@@ -120,14 +120,35 @@ func (l *lease) keepAlive(ctx context.Context) {
 	})
 }
 
+// An ending is the state of a message when its claim ends without a commit.
+type ending int
+
+const (
+	endRetry ending = iota
+	endCommitted
+	endDeadLettered
+)
+
+func (r *progress) ending() ending {
+	switch {
+	case r.Committed():
+		return endCommitted
+	case r.deadLettered:
+		return endDeadLettered
+	}
+	return endRetry
+}
+
 // end expires the claim, so the next attempt need not wait for the lease. It is released, and then
 // counts as no record, if it has nothing to remember or the message is committed elsewhere.
-func (l *lease) end(ctx context.Context, committed bool) error {
+func (l *lease) end(ctx context.Context, how ending) error {
 	l.stopRenewing()
+	inDoubt := l.inDoubt()
 
 	l.mu.Lock()
 	l.claim.Lease = 0
-	l.claim.Released = committed || !l.acted && !l.history.inDoubt && len(l.history.steps) == 0
+	l.claim.DeadLettered = how == endDeadLettered && inDoubt
+	l.claim.Released = how == endCommitted || !l.acted && !l.history.inDoubt && len(l.history.steps) == 0
 	l.mu.Unlock()
 
 	_, err := l.save(ctx)
@@ -142,7 +163,7 @@ func (l *lease) outlive(ctx context.Context, returned <-chan struct{}) {
 
 	go func() {
 		<-returned
-		_ = l.end(ctx, false) // on failure the lease runs out
+		_ = l.end(ctx, endRetry) // on failure the lease runs out
 	}()
 }
 

@@ -13,6 +13,10 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
+// PropertyResubmitCount is the application property that counts how often an operator has
+// resubmitted a dead letter. A tool that resubmits must set it for [TakeOver] to apply.
+const PropertyResubmitCount = "orderworker-resubmit-count"
+
 // releaseTime bounds the release of a claim at the end of a delivery.
 const releaseTime = 2 * time.Second
 
@@ -102,7 +106,13 @@ func (p *Pipeline) reconcile(ctx context.Context, r *progress, expired Record) c
 
 	reconciler := p.reconciler(r.Message)
 	if reconciler == nil {
-		if p.claims.OnExpired == Intervene {
+		switch {
+		case expired.Claim.DeadLettered && !r.retriedByOperator():
+			r.decide(CauseClaimExpired, reason.ClaimExpired, fmt.Sprintf(
+				"Message %d has the same key and was dead-lettered after its handler ran. The handler was not run "+
+					"again, because that could repeat an external call. Resolve or reprocess either dead letter.",
+				expired.SequenceNumber))
+		case p.claims.OnExpired == Intervene:
 			r.decide(CauseClaimExpired, reason.ClaimExpired, detail)
 		}
 		return claimHistory{steps: expired.Steps, inDoubt: true}
@@ -123,6 +133,12 @@ func (p *Pipeline) reconcile(ctx context.Context, r *progress, expired Record) c
 		r.Detail = detail
 	}
 	return claimHistory{steps: completedSteps(expired.Steps)}
+}
+
+// retriedByOperator reports whether the message is a reprocessed or resubmitted dead letter.
+func (r *progress) retriedByOperator() bool {
+	_, resubmitted := r.Message.ApplicationProperties[PropertyResubmitCount]
+	return r.deadLettered || resubmitted
 }
 
 // consult calls a reconciler and expresses its finding as a handler's result, or as errNotDone.
@@ -225,7 +241,7 @@ func (p *Pipeline) concludeClaim(ctx context.Context, r *progress, g guards) {
 
 // release ends a claim that led to no commit. If that fails, the next pass releases it first.
 func (p *Pipeline) release(ctx context.Context, r *progress) {
-	err := r.lease.end(ctx, r.Committed())
+	err := r.lease.end(ctx, r.ending())
 	if err == nil {
 		r.dropLease()
 		return
@@ -248,7 +264,7 @@ func (p *Pipeline) finalRelease(ctx context.Context, r *progress) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
 	defer cancel()
 
-	_ = r.lease.end(ctx, r.Committed()) // on failure the lease runs out
+	_ = r.lease.end(ctx, r.ending()) // on failure the lease runs out
 	r.dropLease()
 	r.stage = stageReady
 }
@@ -269,7 +285,7 @@ func (r *progress) dropLease() {
 func (r *progress) leaveInDoubt(why string) {
 	r.beforeDoubt = r.Cause
 	r.decide(CauseClaimExpired, reason.ClaimExpired, strings.TrimSuffix(why, ".")+
-		". An external call may have taken effect: find out, and resolve the claim.")
+		". An external call may have taken effect. Check the external system, then resolve the claim.")
 }
 
 // mayHaveActed reports whether the run may have had an external effect. An error that the handler

@@ -96,6 +96,7 @@ func NewPipeline(c Config, s Store, h Handler) (*Pipeline, error) {
 // duplicate.
 func (p *Pipeline) Process(ctx context.Context, m *azservicebus.ReceivedMessage) Result {
 	r := p.admitVerified(ctx, m)
+	r.deadLettered = m.DeadLetterReason != nil
 	p.finish(ctx, r)
 	return r.Result
 }
@@ -103,6 +104,7 @@ func (p *Pipeline) Process(ctx context.Context, m *azservicebus.ReceivedMessage)
 // finish makes the only pass of a message that no worker will retry.
 func (p *Pipeline) finish(ctx context.Context, r *progress) {
 	p.pass(ctx, r, unguarded{})
+	r.deadLettered = r.deadLettered || decide(facts{cause: r.Cause, triesLeft: true}) == deadLetter
 	p.finalRelease(ctx, r)
 	p.send(ctx, r)
 

@@ -103,6 +103,7 @@ func (w *Worker) processLocked(ctx context.Context, d *delivery) (*progress, act
 	defer w.unpark(d)
 
 	r, a := w.retryLoop(ctx, d)
+	r.deadLettered = a == deadLetter
 	w.pipeline.finalRelease(ctx, r)
 	w.surrenderSlot(d, r)
 	w.queueForSettlement(d)

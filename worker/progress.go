@@ -32,6 +32,8 @@ type progress struct {
 	lease *lease // the claim that is or may be held, or nil
 	turn  *turn  // the partition turn that is held, or nil
 
+	// deadLettered is true if the message is in the dead-letter queue or about to be moved there.
+	deadLettered bool
 	// beforeDoubt is the cause that CauseClaimExpired replaced.
 	beforeDoubt Cause
 	// refused is [UncertainError.Refused].

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/messagejson"
+	"github.com/orderworker/orderworker/worker"
 )
 
 // The application properties that a resubmit adds.
 const (
-	PropertyResubmitCount = "orderworker-resubmit-count"
+	PropertyResubmitCount = worker.PropertyResubmitCount
 	PropertyResubmitAt    = "orderworker-resubmit-at"
 )
 

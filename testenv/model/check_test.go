@@ -333,7 +333,7 @@ func (c *checker) excused(t trace) bool {
 		needsOperator := c.intervene || c.wasIgnorable(t)
 
 		return c.claims && slices.ContainsFunc(copies, func(t trace) bool {
-			return needsOperator && (interrupted || !c.healthy(t)) || c.mayLoseRace(t)
+			return needsOperator && (interrupted || !c.healthy(t)) || c.mayLoseRace(t) || c.lostResult(t)
 		})
 	}
 
@@ -346,6 +346,15 @@ func (c *checker) mayLoseRace(t trace) bool {
 	r := c.routes[t.route]
 
 	return (r.call == noCall || r.call == directCall) && len(r.reads) > 0 && t.settledIn > t.sentIn
+}
+
+// lostResult reports whether a claimed handler that cannot be rerun returned effects that the store
+// rejected. Its copies must not run the handler again.
+func (c *checker) lostResult(t trace) bool {
+	r := c.routes[t.route]
+
+	return (r.call == noCall || r.call == directCall) &&
+		slices.Contains([]outcome{conditionRejected, conditionFailed, targetMissing}, t.outcome)
 }
 
 // copiesOf returns all messages with the key of t, including t.
@@ -393,8 +402,12 @@ func (c *checker) checkCalls() {
 		}
 
 		t := c.traces[e.Sequence-1]
-		takeover := e.Op == opCallInDoubt && !c.intervene &&
-			(c.faulty() || slices.ContainsFunc(c.copiesOf(t), func(t trace) bool { return c.mayLoseRace(t) || !c.healthy(t) }))
+		retried := slices.ContainsFunc(c.copiesOf(t), func(t trace) bool { return c.mayLoseRace(t) || !c.healthy(t) })
+		withOperator := slices.ContainsFunc(c.copiesOf(t), func(t trace) bool {
+			return (t.outcome == claimExpired || c.lostResult(t)) && t.settledAt <= e.At.Sub(c.start)
+		})
+
+		takeover := e.Op == opCallInDoubt && !c.intervene && (c.faulty() || retried && !withOperator)
 		if called[t.key] && !takeover {
 			c.report("external call repeated", "event %d: %v", e.Seq, t.message)
 		}

@@ -55,7 +55,7 @@ func (l *Journal) Archived(ctx context.Context, id string) ([]byte, error) {
 			return nil, err
 		}
 
-		found, err := reader.one(ctx, partID)
+		found, err := reader.get(ctx, partID)
 		if err != nil {
 			return nil, err
 		}

@@ -14,22 +14,22 @@ import (
 // itself because azcosmos drops each operation's substatus. The session token may be empty.
 func sendBatch(
 	ctx context.Context,
-	sess *session,
+	conn *connection,
 	b azcosmos.TransactionalBatch,
 	token string,
 ) (result, []batchResult) {
-	resp, err := sess.container.ExecuteTransactionalBatch(ctx, b,
+	resp, err := conn.container.ExecuteTransactionalBatch(ctx, b,
 		&azcosmos.TransactionalBatchOptions{SessionToken: token})
 	r := resp.RawResponse
 	if r == nil {
 		return resultOf(opBatch, nil, err), nil
 	}
-	whole := resultOf(opBatch, r, nil)
+	overall := resultOf(opBatch, r, nil)
 	if r.StatusCode != http.StatusOK && r.StatusCode != http.StatusMultiStatus {
-		return whole, nil
+		return overall, nil
 	}
 	body, _ := azruntime.Payload(r)
-	return whole, valueOf[[]batchResult](body)
+	return overall, valueOf[[]batchResult](body)
 }
 
 // batchResult is the result of one batch operation.
@@ -42,25 +42,25 @@ type batchResult struct {
 	Body json.RawMessage `json:"resourceBody"`
 }
 
-// answer derives one operation's response from the batch response.
-func (r batchResult) answer(whole answer) answer {
-	whole.status, whole.substatus = r.Status, r.Substatus
-	whole.retryAfter = time.Duration(max(r.RetryAfter, 0)) * time.Millisecond
-	return whole
+// response derives one operation's response from the batch response.
+func (r batchResult) response(overall response) response {
+	overall.status, overall.substatus = r.Status, r.Substatus
+	overall.retryAfter = time.Duration(max(r.RetryAfter, 0)) * time.Millisecond
+	return overall
 }
 
-// blame orders the classes of failed operations. Those that allow a retry come first.
-var blame = [...]class{
+// failurePriority orders the classes of failed operations. Those that allow a retry come first.
+var failurePriority = [...]class{
 	contended,
 	unavailable,
 	ambiguous,
 	exists,
-	moved,
+	preconditionFailed,
 	absent,
 	tooLarge,
 	partitionFull,
 	misconfigured,
-	refused,
+	rejected,
 	unexpected,
 }
 
@@ -72,9 +72,9 @@ func (o planned) op() operation {
 	return opBatchChange
 }
 
-// judgeBatch classifies a batch response and returns the index of the deciding operation. The HTTP
+// classifyBatch classifies a batch response and returns the index of the deciding operation. The HTTP
 // status matters only if it contradicts the operations. records is as in plan.
-func judgeBatch(status int, results []batchResult, operations []planned, records int) (came class, index int) {
+func classifyBatch(status int, results []batchResult, operations []planned, records int) (outcome class, index int) {
 	if len(results) != len(operations) {
 		return unexpected, 0
 	}
@@ -82,7 +82,7 @@ func judgeBatch(status int, results []batchResult, operations []planned, records
 	first := map[class]int{} // of the operations of each class
 	succeeded := 0
 	for i, r := range results {
-		c := classify(operations[i].op(), r.answer(answer{}))
+		c := classify(operations[i].op(), r.response(response{}))
 		if _, known := first[c]; !known {
 			first[c] = i
 		}
@@ -102,7 +102,7 @@ func judgeBatch(status int, results []batchResult, operations []planned, records
 		return unexpected, 0
 	}
 
-	for _, c := range blame {
+	for _, c := range failurePriority {
 		if i, ok := first[c]; ok {
 			return c, i
 		}

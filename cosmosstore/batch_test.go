@@ -20,7 +20,7 @@ func TestJudgeBatch_UsesOperationStatus(t *testing.T) {
 		name   string
 		status int
 		codes  []int
-		n      int
+		count  int
 		want   class
 		index  int
 	}{
@@ -36,7 +36,7 @@ func TestJudgeBatch_UsesOperationStatus(t *testing.T) {
 		{"an inbox record that exists decides over a throttled line", 207, []int{409, 429}, 2, exists, 0},
 		{"a throttled line decides over a line that exists", 207, []int{424, 429, 409}, 3, unavailable, 1},
 		{"line failed inside the service", 207, []int{424, 500}, 2, ambiguous, 1},
-		{"line refused", 207, []int{424, 400}, 2, refused, 1},
+		{"line refused", 207, []int{424, 400}, 2, rejected, 1},
 		{"no result although the status is good", 200, nil, 3, unexpected, 0},
 		{"fewer results than operations", 200, []int{201, 201}, 3, unexpected, 0},
 		{"more results than operations", 200, []int{201, 201, 201}, 2, unexpected, 0},
@@ -56,7 +56,7 @@ func TestJudgeBatch_UsesOperationStatus(t *testing.T) {
 			for i, c := range tt.codes {
 				results[i].Status = c
 			}
-			got, index := judgeBatch(tt.status, results, creates(tt.n), 1)
+			got, index := classifyBatch(tt.status, results, creates(tt.count), 1)
 			require.Equal(t, tt.want, got)
 			require.Equal(t, tt.index, index)
 		})
@@ -65,7 +65,7 @@ func TestJudgeBatch_UsesOperationStatus(t *testing.T) {
 
 func TestJudgeBatch_FirstDocumentIsRecord(t *testing.T) {
 	results := []batchResult{{Status: 424}, {Status: 409}, {Status: 424}}
-	got, index := judgeBatch(207, results, creates(3), 2)
+	got, index := classifyBatch(207, results, creates(3), 2)
 	require.Equal(t, exists, got)
 	require.Equal(t, 1, index)
 }
@@ -90,7 +90,7 @@ func FuzzJudgeBatch(f *testing.F) {
 			t.Skip()
 		}
 		results := valueOf[[]batchResult](body)
-		got, index := judgeBatch(status, results, creates(n), records)
+		got, index := classifyBatch(status, results, creates(n), records)
 		require.NotZero(t, got)
 		all := json.Valid(body) && len(results) == n && status == 200
 		for _, r := range results {

@@ -44,7 +44,7 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 		return err
 	}
 	if p.TTL > 0 && l.defaultTTL == nil {
-		return misfit(fixTTLOff, "a change of document %+q asks for a time to live, and the container ignores it", p.ID)
+		return incompatibility(fixTTLOff, "a change of document %+q asks for a time to live, and the container ignores it", p.ID)
 	}
 	if err := storable.CheckSenderTTL(c, p.Change); err != nil && l.defaultTTL != nil {
 		return err
@@ -175,7 +175,7 @@ const conditionPrefix = "from c where "
 func (k *committer) warnOfContentTTL(ctx context.Context) {
 	for _, c := range k.commit.Changes {
 		read, _ := findRead(k.commit.Reads, c.ID)
-		if k.sess.layout.defaultTTL == nil || c.TTL != 0 || !read.ExpiresAt.IsZero() {
+		if k.conn.layout.defaultTTL == nil || c.TTL != 0 || !read.ExpiresAt.IsZero() {
 			continue
 		}
 

@@ -41,15 +41,15 @@ func Findings(err error) []Finding {
 		cause, fix = m.Cause, m.Fix
 	} else if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
 		fix := "Check that endpoint, network and account are up, and try again."
-		if e, ok := errors.AsType[*resultError](u.Cause); ok && e.answer.failure == noToken {
+		if e, ok := errors.AsType[*resultError](u.Cause); ok && e.response.failure == noToken {
 			fix = tokenerror.Fix + "."
 		}
-		return []Finding{fault(fix, "%s", plainSentence(u.Cause))}
+		return []Finding{fault(fix, "%s", findingText(u.Cause))}
 	}
 
 	joined, ok := cause.(interface{ Unwrap() []error })
 	if !ok {
-		return []Finding{fault(fix, "%s", plainSentence(cause))}
+		return []Finding{fault(fix, "%s", findingText(cause))}
 	}
 
 	var found []Finding
@@ -60,25 +60,25 @@ func Findings(err error) []Finding {
 	return found
 }
 
-// plainSentence is an error's text without the name of the package.
-func plainSentence(err error) string { return strings.TrimPrefix(err.Error(), "cosmosstore: ") }
+// findingText is an error's text without the name of the package.
+func findingText(err error) string { return strings.TrimPrefix(err.Error(), "cosmosstore: ") }
 
 // Check returns the problems of the account, the container and the options, faults first. It stores
 // nothing. It probes reads and creates; [Store.MissingPermissions] probes the other requests.
 func (s *Store) Check(ctx context.Context) []Finding {
-	sess, err := s.session(ctx)
+	conn, err := s.connection(ctx)
 	if err != nil {
 		return Findings(err)
 	}
 
 	var found []Finding
-	if p, err := s.readContainer(ctx, sess); err != nil {
+	if p, err := s.readContainer(ctx, conn); err != nil {
 		found = Findings(err)
 	} else {
 		found = append(containerFindings(p, s.opts), s.opts.inboxRecordWarnings()...)
 	}
-	if unfit := sess.unfit.Load(); unfit != nil {
-		found = append(found, Findings(unfit)...)
+	if incompatible := conn.incompatible.Load(); incompatible != nil {
+		found = append(found, Findings(incompatible)...)
 	}
 
 	if s.requests.partitionFailover.Load() {
@@ -90,11 +90,11 @@ func (s *Store) Check(ctx context.Context) []Finding {
 		})
 	}
 
-	found = append(found, Findings(s.probe(ctx, sess))...)
+	found = append(found, Findings(s.probe(ctx, conn))...)
 	if err := s.checkRegions(ctx); err != nil {
 		found = append(found, Findings(err)...)
 	} else {
-		found = append(found, Findings(s.probeWrite(ctx, sess, opCreate))...)
+		found = append(found, Findings(s.probeWrite(ctx, conn, opCreate))...)
 	}
 
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })

@@ -24,29 +24,29 @@ const (
 
 type operationKey struct{}
 
-// asking labels the requests made with the returned context with their operation.
-func asking(ctx context.Context, op operation) context.Context {
+// withOperation labels the requests made with the returned context with their operation.
+func withOperation(ctx context.Context, op operation) context.Context {
 	return context.WithValue(ctx, operationKey{}, op)
 }
 
 // inBatch reports whether an operation is part of a batch that writes.
 func (op operation) inBatch() bool { return op == opBatchCreate || op == opBatchChange }
 
-// writing are the operations that write, or are part of one that does.
-var writing = []operation{opCreate, opBatch, opBatchCreate, opBatchChange, opDelete, opProbe}
+// writeOperations are the operations that write, or are part of one that does.
+var writeOperations = []operation{opCreate, opBatch, opBatchCreate, opBatchChange, opDelete, opProbe}
 
-func (op operation) writes() bool { return slices.Contains(writing, op) }
+func (op operation) writes() bool { return slices.Contains(writeOperations, op) }
 
-// whole is the request of which an operation is a part.
-func (op operation) whole() operation {
+// request is the request of which an operation is a part.
+func (op operation) request() operation {
 	if op.inBatch() {
 		return opBatch
 	}
 	return op
 }
 
-// success lists each operation's success statuses. Any other status below 400 is unexpected.
-var success = map[operation][]int{
+// successStatuses lists each operation's success statuses. Any other status below 400 is unexpected.
+var successStatuses = map[operation][]int{
 	opCreate:        {http.StatusCreated},
 	opBatch:         {http.StatusOK},
 	opBatchCreate:   {http.StatusCreated},
@@ -59,15 +59,15 @@ var success = map[operation][]int{
 
 // result is the outcome of one operation.
 type result struct {
-	op     operation
-	class  class
-	answer answer
+	op       operation
+	class    class
+	response response
 }
 
 // resultOf is the result of a call of azcosmos.
 func resultOf(op operation, r *http.Response, err error) result {
-	a := answerOf(r, err)
-	return result{op, classify(op, a), a}
+	resp := responseOf(r, err)
+	return result{op, classify(op, resp), resp}
 }
 
 // class is the category of a response.
@@ -97,49 +97,49 @@ const (
 	partitionFull
 	// misconfigured: nothing can be stored until an operator fixes the configuration.
 	misconfigured
-	// refused: the request was rejected with an ambiguous status. Reading another document shows
+	// rejected: the request was rejected with an ambiguous status. Reading another document shows
 	// whether the cause is this message or the whole store.
-	refused
-	// moved: a document is no longer as it was read.
-	moved
+	rejected
+	// preconditionFailed: a document is no longer as it was read.
+	preconditionFailed
 )
 
 // classify categorises a response. It is a pure function and, with [meanings], the only place that
 // interprets status codes.
-func classify(op operation, a answer) class {
+func classify(op operation, resp response) class {
 	switch {
-	case slices.Contains(success[op], a.status):
+	case slices.Contains(successStatuses[op], resp.status):
 		return done
-	case a.failure == notSent, a.failure == noToken:
+	case resp.failure == notSent, resp.failure == noToken:
 		return unavailable
-	case a.failure == severalRegions:
+	case resp.failure == multiRegionWrites:
 		return misconfigured
-	case a.failure != answered, a.status == http.StatusRequestTimeout, a.status == http.StatusGone, a.status >= 500:
+	case resp.failure != noFailure, resp.status == http.StatusRequestTimeout, resp.status == http.StatusGone, resp.status >= 500:
 		if op.writes() {
 			return ambiguous
 		}
 		return unavailable
-	case a.status < 400:
+	case resp.status < 400:
 		return unexpected
 	}
 
-	return meaningOf(op, a).class
+	return ruleFor(op, resp).class
 }
 
-// meaning classifies an error status for some operations and suggests a fix.
-type meaning struct {
-	of        []operation // nil for any
-	status    int
-	substatus int // 0 for any
-	class     class
-	fix       string
+// statusRule classifies an error status for some operations and suggests a fix.
+type statusRule struct {
+	operations []operation // nil for any
+	status     int
+	substatus  int // 0 for any
+	class      class
+	fix        string
 }
 
 // subOwnerMissing is the 404 substatus for a missing container or database.
 const subOwnerMissing = 1003
 
-// meanings lists the known error responses. The first match wins.
-var meanings = []meaning{
+// statusRules lists the known error responses. The first match wins.
+var statusRules = []statusRule{
 	{nil, http.StatusTooManyRequests, 0, unavailable, ""},
 	{nil, 449, 0, contended, ""}, // "retry with", to one of several writes that meet
 
@@ -153,7 +153,7 @@ var meanings = []meaning{
 	}, // the account is not found in this region: a fail-over is going on
 	{nil, http.StatusForbidden, 1014, partitionFull, ""},
 	{nil, http.StatusForbidden, 5300, misconfigured, fixDataOnly},
-	{nil, http.StatusForbidden, 0, misconfigured, fixRights},
+	{nil, http.StatusForbidden, 0, misconfigured, fixPermissions},
 
 	{[]operation{opRead}, http.StatusNotFound, 1002, lagging, ""},
 	{nil, http.StatusNotFound, 1002, unavailable, ""}, // the replica has not reached the session token
@@ -164,52 +164,52 @@ var meanings = []meaning{
 
 	{[]operation{opCreate, opBatchCreate, opBatchChange}, http.StatusConflict, 0, exists, ""},
 	{nil, http.StatusConflict, 0, unexpected, ""},
-	{[]operation{opBatchChange}, http.StatusPreconditionFailed, 0, moved, ""},
+	{[]operation{opBatchChange}, http.StatusPreconditionFailed, 0, preconditionFailed, ""},
 	{nil, http.StatusFailedDependency, 0, unexpected, ""}, // another operation of the batch failed
-	{writing, http.StatusRequestEntityTooLarge, 0, tooLarge, fixLimit},
-	{writing, http.StatusBadRequest, 1001, misconfigured, fixPartitionKey},
+	{writeOperations, http.StatusRequestEntityTooLarge, 0, tooLarge, fixRequestLimit},
+	{writeOperations, http.StatusBadRequest, 1001, misconfigured, fixPartitionKey},
 
-	{writing, http.StatusUnauthorized, 0, refused, fixReadOnly},
-	{nil, http.StatusUnauthorized, 0, refused, fixCredential},
-	{nil, http.StatusPaymentRequired, 0, refused, fixProxy},
-	{nil, http.StatusMethodNotAllowed, 0, refused, fixProxy},
-	{nil, http.StatusProxyAuthRequired, 0, refused, fixProxy},
+	{writeOperations, http.StatusUnauthorized, 0, rejected, fixReadOnly},
+	{nil, http.StatusUnauthorized, 0, rejected, fixCredential},
+	{nil, http.StatusPaymentRequired, 0, rejected, fixProxy},
+	{nil, http.StatusMethodNotAllowed, 0, rejected, fixProxy},
+	{nil, http.StatusProxyAuthRequired, 0, rejected, fixProxy},
 	{
-		writing,
+		writeOperations,
 		0,
 		0,
-		refused,
+		rejected,
 		"The store answers reads and refuses every write. Check that the key or the role may write, that the container " +
 			"is the right one, and that nothing between the worker and the account changes requests; then look the status up in the " +
 			"documentation of Cosmos DB.",
 	},
-	{nil, 0, 0, refused, "Look the status up in the documentation of Cosmos DB."},
+	{nil, 0, 0, rejected, "Look the status up in the documentation of Cosmos DB."},
 }
 
-func meaningOf(op operation, a answer) meaning {
-	i := slices.IndexFunc(meanings, func(m meaning) bool {
-		return (m.of == nil || slices.Contains(m.of, op)) &&
-			(m.status == 0 || m.status == a.status) && (m.substatus == 0 || m.substatus == a.substatus)
+func ruleFor(op operation, resp response) statusRule {
+	i := slices.IndexFunc(statusRules, func(m statusRule) bool {
+		return (m.operations == nil || slices.Contains(m.operations, op)) &&
+			(m.status == 0 || m.status == resp.status) && (m.substatus == 0 || m.substatus == resp.substatus)
 	})
-	return meanings[i] // the last fits any
+	return statusRules[i] // the last fits any
 }
 
 // fixFor suggests a fix for a response classified as misconfigured.
-func fixFor(op operation, a answer) string {
-	if a.failure == severalRegions {
-		return fixSeveralRegions
+func fixFor(op operation, resp response) string {
+	if resp.failure == multiRegionWrites {
+		return fixMultiRegionWrites
 	}
-	return cmp.Or(a.explanation.fix, meaningOf(op, a).fix)
+	return cmp.Or(resp.explanation.fix, ruleFor(op, resp).fix)
 }
 
 const (
-	fixSeveralRegions = "Switch off multi-region writes for the account, or use an account with one write region: in two " +
+	fixMultiRegionWrites = "Switch off multi-region writes for the account, or use an account with one write region: in two " +
 		"regions both creates of one id succeed, and one of them is dropped later."
-	fixRights = "Give the identity a data plane role that may read metadata and create and read items, such as Cosmos DB Built-in " +
+	fixPermissions = "Give the identity a data plane role that may read metadata and create and read items, such as Cosmos DB Built-in " +
 		"Data Contributor, and check the firewall and private endpoint of the account. A new role takes some minutes to work. If all " +
 		"of that is right, check the clock of this machine: a signature of another time is refused like this too."
-	fixMissing = "Create the database and the container, or correct their names and the endpoint."
-	fixLimit   = "Cosmos DB takes requests of 2 MB. Find what limits them to less between the worker and the account, such as a proxy " +
+	fixMissing      = "Create the database and the container, or correct their names and the endpoint."
+	fixRequestLimit = "Cosmos DB takes requests of 2 MB. Find what limits them to less between the worker and the account, such as a proxy " +
 		"or a gateway, and raise its limit."
 	fixPartitionKey = "The partition key of the container has changed: it must be the one that the container had when the store read it. " +
 		"The store reads it again."

@@ -32,9 +32,9 @@ func TestClassifyEveryStatusOnEveryOperation(t *testing.T) {
 		{"204 is no answer to any of them", 204, 0, [5]class{unexpected, unexpected, unexpected, unexpected, unexpected}},
 		{"304 counts as success for azcosmos, and says nothing", 304, 0, [5]class{unexpected, unexpected, unexpected, unexpected, unexpected}},
 		{"302 comes from something in between", 302, 0, [5]class{unexpected, unexpected, unexpected, unexpected, unexpected}},
-		{"400 is refused, for whatever cause", 400, 0, [5]class{refused, refused, refused, refused, refused}},
-		{"400/1001 is a wrong partition key", 400, 1001, [5]class{misconfigured, misconfigured, misconfigured, refused, refused}},
-		{"401 may be this id or the key", 401, 0, [5]class{refused, refused, refused, refused, refused}},
+		{"400 is refused, for whatever cause", 400, 0, [5]class{rejected, rejected, rejected, rejected, rejected}},
+		{"400/1001 is a wrong partition key", 400, 1001, [5]class{misconfigured, misconfigured, misconfigured, rejected, rejected}},
+		{"401 may be this id or the key", 401, 0, [5]class{rejected, rejected, rejected, rejected, rejected}},
 		{"403 is a missing role or a firewall", 403, 0, [5]class{misconfigured, misconfigured, misconfigured, misconfigured, misconfigured}},
 		{"403/3 is a fail-over", 403, 3, [5]class{unavailable, unavailable, unavailable, unavailable, unavailable}},
 		{"403/1008 is a fail-over", 403, 1008, [5]class{unavailable, unavailable, unavailable, unavailable, unavailable}},
@@ -49,8 +49,8 @@ func TestClassifyEveryStatusOnEveryOperation(t *testing.T) {
 		{"410/1002 may have happened", 410, 1002, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
 		{"410/1007 is a partition being split", 410, 1007, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
 		{"410/21010 is a partition moving", 410, 21010, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
-		{"412 answers a condition that nobody set", 412, 0, [5]class{refused, refused, refused, refused, refused}},
-		{"413 is too large", 413, 0, [5]class{tooLarge, tooLarge, tooLarge, refused, refused}},
+		{"412 answers a condition that nobody set", 412, 0, [5]class{rejected, rejected, rejected, rejected, rejected}},
+		{"413 is too large", 413, 0, [5]class{tooLarge, tooLarge, tooLarge, rejected, rejected}},
 		{"424 is another operation's failure", 424, 0, [5]class{unexpected, unexpected, unexpected, unexpected, unexpected}},
 		{"429 is throttled", 429, 3200, [5]class{unavailable, unavailable, unavailable, unavailable, unavailable}},
 		{"449 asks for another try", 449, 0, [5]class{contended, contended, contended, contended, contended}},
@@ -59,14 +59,14 @@ func TestClassifyEveryStatusOnEveryOperation(t *testing.T) {
 		{"503 may have happened", 503, 0, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
 		{"504 may have happened", 504, 0, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
 		{"507 may have happened", 507, 0, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
-		{"an unknown 4xx is refused", 418, 0, [5]class{refused, refused, refused, refused, refused}},
+		{"an unknown 4xx is refused", 418, 0, [5]class{rejected, rejected, rejected, rejected, rejected}},
 		{"no status at all says nothing", 0, 0, [5]class{unexpected, unexpected, unexpected, unexpected, unexpected}},
 	}
 
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			for i, op := range ops {
-				require.Equal(t, tt.want[i], classify(op, answer{status: tt.status, substatus: tt.substatus}), "%s", op)
+				require.Equal(t, tt.want[i], classify(op, response{status: tt.status, substatus: tt.substatus}), "%s", op)
 			}
 		})
 	}
@@ -86,25 +86,25 @@ func TestClassifyEveryFailureOfTheTransport(t *testing.T) {
 		{"unknown host", at(&net.DNSError{Err: "no such host", Name: "a"}), unavailable, unavailable},
 		{"untrusted certificate", at(&tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}), unavailable, unavailable},
 		{"plain text where TLS was expected", at(tls.RecordHeaderError{Msg: "first record does not look like TLS"}), unavailable, unavailable},
-		{"connection reset", final{at(&net.OpError{Op: "read", Err: syscall.ECONNRESET})}, ambiguous, unavailable},
-		{"end of file", final{at(io.EOF)}, ambiguous, unavailable},
-		{"reset HTTP/2 stream", final{errors.New("stream error: stream ID 3; INTERNAL_ERROR")}, ambiguous, unavailable},
+		{"connection reset", nonRetriableError{at(&net.OpError{Op: "read", Err: syscall.ECONNRESET})}, ambiguous, unavailable},
+		{"end of file", nonRetriableError{at(io.EOF)}, ambiguous, unavailable},
+		{"reset HTTP/2 stream", nonRetriableError{errors.New("stream error: stream ID 3; INTERNAL_ERROR")}, ambiguous, unavailable},
 		{"malformed reply", at(errors.New("malformed HTTP response")), ambiguous, unavailable},
-		{"end of the time of one request", final{at(context.DeadlineExceeded)}, ambiguous, unavailable},
+		{"end of the time of one request", nonRetriableError{at(context.DeadlineExceeded)}, ambiguous, unavailable},
 		{"end of the caller's time", fmt.Errorf("%w: underlying transport error: secret-id", context.DeadlineExceeded), ambiguous, unavailable},
 		{"caller gave up", context.Canceled, ambiguous, unavailable},
 		{"no token", &tokenError{errors.New("no managed identity here\nGET https://login/secret-id")}, unavailable, unavailable},
-		{"several write regions", errSeveralRegions, misconfigured, misconfigured},
+		{"several write regions", errMultiRegionWrites, misconfigured, misconfigured},
 	}
 
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			a := answerTo(tt.err)
-			require.Equal(t, tt.write, classify(opCreate, a))
-			require.Equal(t, tt.write, classify(opBatch, a))
-			require.Equal(t, tt.read, classify(opRead, a))
-			require.NotEmpty(t, a.String())
-			require.NotContains(t, a.String(), "secret-id", "no URL, and so no id of a message, is in a text")
+			resp := responseOfError(tt.err)
+			require.Equal(t, tt.write, classify(opCreate, resp))
+			require.Equal(t, tt.write, classify(opBatch, resp))
+			require.Equal(t, tt.read, classify(opRead, resp))
+			require.NotEmpty(t, resp.String())
+			require.NotContains(t, resp.String(), "secret-id", "no URL, and so no id of a message, is in a text")
 		})
 	}
 }
@@ -114,8 +114,8 @@ func TestErrorsOfTheEngineCarryWhatItNeeds(t *testing.T) {
 		r := &http.Response{StatusCode: 429, Header: http.Header{}}
 		r.Header.Set(headerRetryAfter, "1500")
 		r.Header.Set(headerActivity, "act-1")
-		a := answerTo(&azcore.ResponseError{StatusCode: 429, RawResponse: r})
-		u, ok := errors.AsType[*worker.UnavailableError](storeError(t.Context(), result{opCreate, classify(opCreate, a), a}))
+		resp := responseOfError(&azcore.ResponseError{StatusCode: 429, RawResponse: r})
+		u, ok := errors.AsType[*worker.UnavailableError](storeError(t.Context(), result{opCreate, classify(opCreate, resp), resp}))
 		require.True(t, ok)
 		require.Equal(t, 1500*time.Millisecond, u.RetryAfter)
 		require.False(t, u.Ambiguous)
@@ -126,36 +126,36 @@ func TestErrorsOfTheEngineCarryWhatItNeeds(t *testing.T) {
 		for _, hint := range []string{"", "0", "-5", "soon", "99999999999999999999"} {
 			r := &http.Response{StatusCode: 429, Header: http.Header{}}
 			r.Header.Set(headerRetryAfter, hint)
-			require.Zero(t, answerOf(r, nil).retryAfter, "%q", hint)
+			require.Zero(t, responseOf(r, nil).retryAfter, "%q", hint)
 		}
 	})
 
 	t.Run("a charge without sense is no charge", func(t *testing.T) {
 		for text, want := range map[string]float64{"5.29": 5.29, "": 0, "-1": 0, "NaN": 0, "Inf": 0, "1e400": 0, "much": 0} {
-			require.Equal(t, want, amount(http.Header{"X-Ms-Request-Charge": {text}}, headerCharge), "%q", text)
+			require.Equal(t, want, numericHeader(http.Header{"X-Ms-Request-Charge": {text}}, headerCharge), "%q", text)
 		}
 	})
 
 	t.Run("every misconfiguration names a fix", func(t *testing.T) {
-		for _, a := range []answer{
-			{status: 401}, {status: 403}, {status: 403, substatus: 5300}, {status: 404}, {status: 400, substatus: 1001}, {failure: severalRegions},
+		for _, resp := range []response{
+			{status: 401}, {status: 403}, {status: 403, substatus: 5300}, {status: 404}, {status: 400, substatus: 1001}, {failure: multiRegionWrites},
 		} {
-			m, ok := errors.AsType[*worker.MisconfiguredError](storeError(t.Context(), result{opCreate, misconfigured, a}))
+			m, ok := errors.AsType[*worker.MisconfiguredError](storeError(t.Context(), result{opCreate, misconfigured, resp}))
 			require.True(t, ok)
-			require.Greater(t, len(m.Fix), 30, "%v", a)
+			require.Greater(t, len(m.Fix), 30, "%v", resp)
 		}
 	})
 
 	t.Run("a clock that is wrong is named, whichever status shows it", func(t *testing.T) {
 		for _, status := range []int{401, 403} {
-			require.Contains(t, fixFor(opRead, answer{status: status}), "clock of this machine")
+			require.Contains(t, fixFor(opRead, response{status: status}), "clock of this machine")
 		}
 	})
 
 	t.Run("a probe that finds nothing is a good answer", func(t *testing.T) {
 		probe := func(op operation, status int) error {
-			a := answer{status: status}
-			return probeError(t.Context(), result{op, classify(op, a), a})
+			resp := response{status: status}
+			return probeError(t.Context(), result{op, classify(op, resp), resp})
 		}
 		require.NoError(t, probe(opRead, 404))
 		require.NoError(t, probe(opRead, 200))
@@ -168,7 +168,7 @@ func TestErrorsOfTheEngineCarryWhatItNeeds(t *testing.T) {
 
 func TestADeleteIsDoneWhenTheDocumentIsGone(t *testing.T) {
 	for status, want := range map[int]class{204: done, 404: absent, 200: unexpected, 201: unexpected, 429: unavailable, 408: ambiguous, 503: ambiguous, 403: misconfigured} {
-		require.Equal(t, want, classify(opDelete, answer{status: status}), status)
+		require.Equal(t, want, classify(opDelete, response{status: status}), status)
 	}
-	require.Equal(t, ambiguous, classify(opDelete, answer{failure: timedOut}))
+	require.Equal(t, ambiguous, classify(opDelete, response{failure: timedOut}))
 }

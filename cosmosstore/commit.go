@@ -16,9 +16,9 @@ import (
 // a second on average.
 const maxTries = 6
 
-// conflictPause is the delay after a create conflicts with a document that cannot be found. An
+// conflictDelay is the delay after a create conflicts with a document that cannot be found. An
 // expired document may have been purged by then.
-const conflictPause = 400 * time.Millisecond
+const conflictDelay = 400 * time.Millisecond
 
 // writeBackoff returns the jittered backoff between the writes of one commit.
 func writeBackoff() backoff.Policy {
@@ -39,15 +39,15 @@ func (s *Store) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, er
 // outcome nor an error asks for another write.
 type committer struct {
 	store  *Store
-	sess   *session
-	calls  *calls
+	conn   *connection
+	stats  *requestStats
 	commit worker.Commit
 	// state is that of the inbox record to be written: empty for a commit with its documents,
 	// stateClaimed for a claim, and stateStale once a commit has turned out to be stale.
 	state string
 	plan  plan
 	// last is the last write of the plan, zero when there was none.
-	last      written
+	last      writeResult
 	conflicts int
 	// ownReads are documents that the plan depends on and the handler did not read. If one changes,
 	// the commit is planned again without a new run.
@@ -58,13 +58,13 @@ type committer struct {
 
 // carryOut runs a committer on the session of the store, and counts its requests.
 func (s *Store) carryOut(ctx context.Context, k *committer) (worker.Outcome, error) {
-	ctx, k.calls = counted(ctx)
-	sess, err := s.session(ctx)
+	ctx, k.stats = withRequestStats(ctx)
+	conn, err := s.connection(ctx)
 	if err != nil {
 		return worker.Outcome{}, err
 	}
 
-	k.store, k.sess = s, sess
+	k.store, k.conn = s, conn
 	if err := k.makePlan(ctx); err != nil {
 		return worker.Outcome{}, err
 	}
@@ -73,13 +73,13 @@ func (s *Store) carryOut(ctx context.Context, k *committer) (worker.Outcome, err
 
 	o, err := k.run(ctx)
 	if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
-		u.Ambiguous = k.calls.unknown > 0 // whatever the last request got
+		u.Ambiguous = k.stats.unconfirmedWrites > 0 // whatever the last request got
 	}
 	if o == nil {
 		o = &worker.Outcome{}
 	}
 
-	o.Calls, o.Charge = k.calls.n, k.calls.charge
+	o.Calls, o.Charge = k.stats.count, k.stats.charge
 	return *o, err
 }
 
@@ -94,8 +94,8 @@ func (k *committer) run(ctx context.Context) (*worker.Outcome, error) {
 		return &worker.Outcome{Existing: marked}, nil
 	}
 
-	for tries := 0; tries < maxTries && !k.last.over; {
-		if tries > 0 && !k.planIsNew() && !backoff.Sleep(ctx, k.pauseAfter(tries)) {
+	for tries := 0; tries < maxTries && !k.last.expired; {
+		if tries > 0 && !k.planIsNew() && !backoff.Sleep(ctx, k.retryDelay(tries)) {
 			break
 		}
 		if o, err := k.try(ctx); o != nil || err != nil {
@@ -106,12 +106,12 @@ func (k *committer) run(ctx context.Context) (*worker.Outcome, error) {
 		}
 	}
 
-	return nil, k.giveUp(ctx)
+	return nil, k.exhaustedError(ctx)
 }
 
 // try writes the plan once.
 func (k *committer) try(ctx context.Context) (*worker.Outcome, error) {
-	if k.last.ofChange() { // the plan rested on an outdated read
+	if k.last.failedOnChange() { // the plan rested on an outdated read
 		k.ownReads = nil
 		if err := k.makePlan(ctx); err != nil {
 			return nil, err
@@ -125,27 +125,27 @@ func (k *committer) try(ctx context.Context) (*worker.Outcome, error) {
 	}
 
 	if len(k.plan.operations) == 0 {
-		return k.done(), nil
+		return k.successOutcome(), nil
 	}
 
-	k.last = k.store.write(ctx, k.sess, k.plan)
+	k.last = k.store.write(ctx, k.conn, k.plan)
 	if k.last.class != done {
-		return k.handle(ctx)
+		return k.handleFailure(ctx)
 	}
 
 	k.rememberDenial(ctx)
-	return k.done(), nil
+	return k.successOutcome(), nil
 }
 
 // makePlan plans the commit from its current state.
 func (k *committer) makePlan(ctx context.Context) (err error) {
-	k.last = written{}
-	k.plan, err = k.sess.layout.compose(k.commit, k.state, time.Now())
+	k.last = writeResult{}
+	k.plan, err = k.conn.layout.compose(k.commit, k.state, time.Now())
 	if err == nil {
 		err = k.planTombstone()
 	}
 	if m, ok := errors.AsType[*worker.MisconfiguredError](err); ok {
-		k.sess.unfit.Store(m)
+		k.conn.incompatible.Store(m)
 	}
 
 	if err == nil && k.state != stateClaimed {
@@ -156,16 +156,16 @@ func (k *committer) makePlan(ctx context.Context) (err error) {
 
 func (k *committer) planIsNew() bool { return k.last.class == 0 }
 
-// pauseAfter is the pause after a write that is worth another try.
-func (k *committer) pauseAfter(tries int) time.Duration {
+// retryDelay is the pause after a write that is worth another try.
+func (k *committer) retryDelay(tries int) time.Duration {
 	if k.last.class == exists && k.last.op != opBatchChange {
-		return conflictPause
+		return conflictDelay
 	}
 	return writeBackoff().Wait(tries - 1)
 }
 
-// done returns the outcome of a successful write.
-func (k *committer) done() *worker.Outcome {
+// successOutcome returns the outcome of a successful write.
+func (k *committer) successOutcome() *worker.Outcome {
 	if k.state == stateClaimed {
 		claim := *k.commit.Claim
 		claim.ETag = k.last.etag
@@ -174,29 +174,29 @@ func (k *committer) done() *worker.Outcome {
 	return &worker.Outcome{Created: k.state == "", Stale: k.state == stateStale, Written: k.snapshot()}
 }
 
-// handle handles a write that is not known to have succeeded.
-func (k *committer) handle(ctx context.Context) (*worker.Outcome, error) {
+// handleFailure handles a write that is not known to have succeeded.
+func (k *committer) handleFailure(ctx context.Context) (*worker.Outcome, error) {
 	w := k.last
 	if w.op.inBatch() {
-		k.calls.unknown-- // the batch was rolled back, and its reply says so
+		k.stats.unconfirmedWrites-- // the batch was rolled back, and its reply says so
 	}
 
 	switch {
 	case k.checksForbidden():
 		k.checksDenied = true
 		return nil, k.makePlan(ctx)
-	case w.ofChange():
+	case w.failedOnChange():
 		return k.handleChange(ctx)
 	case w.class == exists:
 		return k.handleConflict(ctx)
 	case w.class == ambiguous, w.class == contended:
 		return nil, nil
 	case w.class != unavailable:
-		k.store.report(ctx, w.result, k.commit.DocumentID)
+		k.store.logUnexpected(ctx, w.result, k.commit.DocumentID)
 	}
 
-	blamesMessage := w.class == refused || w.class == tooLarge || w.class == partitionFull
-	if w.class == unexpected || k.calls.unknown > 0 && blamesMessage {
+	blamesMessage := w.class == rejected || w.class == tooLarge || w.class == partitionFull
+	if w.class == unexpected || k.stats.unconfirmedWrites > 0 && blamesMessage {
 		// The response is inconclusive or an earlier one was lost, so the commit may exist.
 		r, err := k.lookup().record(ctx, k.plan.recordIDs())
 		if err != nil {
@@ -207,17 +207,17 @@ func (k *committer) handle(ctx context.Context) (*worker.Outcome, error) {
 		}
 	}
 
-	return nil, k.fail(ctx)
+	return nil, k.permanentError(ctx)
 }
 
 // lookup returns a reader that is at least as current as the last response.
 func (k *committer) lookup() lookup {
-	return lookup{store: k.store, sess: k.sess, partition: k.plan.partition, documentID: k.commit.DocumentID,
-		token: k.last.answer.session}
+	return lookup{store: k.store, conn: k.conn, partition: k.plan.partition, documentID: k.commit.DocumentID,
+		token: k.last.response.sessionToken}
 }
 
-// written is the result of one write.
-type written struct {
+// writeResult is the result of one write.
+type writeResult struct {
 	result
 	// index is the operation of the plan that decided.
 	index int
@@ -225,65 +225,65 @@ type written struct {
 	etag string
 	// results are those of a batch's operations.
 	results []batchResult
-	// over is true if the operation timed out, which ends the retries.
-	over bool
+	// expired is true if the operation timed out, which ends the retries.
+	expired bool
 }
 
-// ofChange reports whether the batch failed on the precondition of a change.
-func (w written) ofChange() bool {
-	return (w.op == opBatchChange || w.op == opDelete) && (w.class == exists || w.class == moved || w.class == absent)
+// failedOnChange reports whether the batch failed on the precondition of a change.
+func (w writeResult) failedOnChange() bool {
+	return (w.op == opBatchChange || w.op == opDelete) && (w.class == exists || w.class == preconditionFailed || w.class == absent)
 }
 
 // write sends a plan once. A single create and an outbox delete are point operations, because a
 // batch costs twice the CPU. Other deletes stay in a batch: outside one, a proxy's 404 would look
 // like success.
-func (s *Store) write(ctx context.Context, sess *session, p plan) written {
+func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 
-	var w written
-	key, first := sess.layout.partitionKey(p.partition), p.operations[0]
+	var w writeResult
+	key, first := conn.layout.partitionKey(p.partition), p.operations[0]
 	switch {
 	case p.single():
-		resp, err := sess.container.CreateItem(asking(ctx, opCreate), key, first.body, nil)
-		w = written{result: resultOf(opCreate, resp.RawResponse, err), etag: string(resp.ETag)}
+		resp, err := conn.container.CreateItem(withOperation(ctx, opCreate), key, first.body, nil)
+		w = writeResult{result: resultOf(opCreate, resp.RawResponse, err), etag: string(resp.ETag)}
 	case first.Kind == worker.ChangeDelete && first.name == storable.PartOutbox:
-		resp, err := sess.container.DeleteItem(asking(ctx, opDelete), key, first.ID, nil)
-		w = written{result: resultOf(opDelete, resp.RawResponse, err)}
+		resp, err := conn.container.DeleteItem(withOperation(ctx, opDelete), key, first.ID, nil)
+		w = writeResult{result: resultOf(opDelete, resp.RawResponse, err)}
 	default:
-		w = writeBatch(ctx, sess, key, p)
+		w = writeBatch(ctx, conn, key, p)
 	}
 
-	w.over = ctx.Err() != nil
+	w.expired = ctx.Err() != nil
 	switch w.class {
-	case done, moved, absent:
-		s.doubted.Store(nil)
+	case done, preconditionFailed, absent:
+		s.pendingProbe.Store(nil)
 	case exists: // true only when the document is found
 	default:
-		s.doubt(w.op)
+		s.requireProbe(w.op)
 	}
 
 	return w
 }
 
-func writeBatch(ctx context.Context, sess *session, key azcosmos.PartitionKey, p plan) written {
-	b := sess.container.NewTransactionalBatch(key)
+func writeBatch(ctx context.Context, conn *connection, key azcosmos.PartitionKey, p plan) writeResult {
+	b := conn.container.NewTransactionalBatch(key)
 	for _, o := range p.operations {
 		o.addTo(&b)
 	}
 
-	whole, results := sendBatch(asking(ctx, opBatch), sess, b, "")
-	w := written{result: whole, results: results}
-	if whole.class != done && whole.class != unexpected {
+	overall, results := sendBatch(withOperation(ctx, opBatch), conn, b, "")
+	w := writeResult{result: overall, results: results}
+	if overall.class != done && overall.class != unexpected {
 		return w
 	}
 
-	w.class, w.index = judgeBatch(whole.answer.status, results, p.operations, p.records)
+	w.class, w.index = classifyBatch(overall.response.status, results, p.operations, p.records)
 	if len(results) > 0 {
 		w.etag = results[0].ETag
 	}
 	if w.index < len(results) && w.class != done && w.class != unexpected {
-		w.op, w.answer = p.operations[w.index].op(), results[w.index].answer(whole.answer)
+		w.op, w.response = p.operations[w.index].op(), results[w.index].response(overall.response)
 	}
 
 	return w
@@ -291,7 +291,7 @@ func writeBatch(ctx context.Context, sess *session, key azcosmos.PartitionKey, p
 
 // warnOfMissingRecord reports effects that need an inbox record in a container that cannot hold one.
 func (k *committer) warnOfMissingRecord(ctx context.Context) {
-	if !k.commit.ImpliedRecord || k.commit.Version != nil || !k.sess.layout.byID() {
+	if !k.commit.ImpliedRecord || k.commit.Version != nil || !k.conn.layout.byID() {
 		return
 	}
 

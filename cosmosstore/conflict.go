@@ -12,8 +12,8 @@ import (
 // maxConflicts limits the creates that conflict with a document that cannot be found.
 const maxConflicts = 2
 
-// refused is the operation that decided the last write.
-func (k *committer) refused() planned { return k.plan.operations[k.last.index] }
+// failedOperation is the operation that decided the last write.
+func (k *committer) failedOperation() planned { return k.plan.operations[k.last.index] }
 
 // handleConflict handles a write that failed because one of the message's documents exists.
 func (k *committer) handleConflict(ctx context.Context) (*worker.Outcome, error) {
@@ -35,18 +35,18 @@ func (k *committer) handleConflict(ctx context.Context) (*worker.Outcome, error)
 	if i >= k.plan.records {
 		// The record should not exist then, but the batch may be an earlier try's, and a unique key
 		// refuses a document that does not exist.
-		g, err := k.lookup().one(ctx, k.refused().ID)
+		found, err := k.lookup().get(ctx, k.failedOperation().ID)
 		if err != nil {
 			return nil, err
 		}
-		if g.document != nil {
-			k.store.doubted.Store(nil)
-			return &worker.Outcome{Blocking: k.refused().name}, nil
+		if found.document != nil {
+			k.store.pendingProbe.Store(nil)
+			return &worker.Outcome{Blocking: k.failedOperation().name}, nil
 		}
 	}
 
 	if k.conflicts >= maxConflicts {
-		return nil, k.unread(ctx)
+		return nil, k.unreadConflictError(ctx)
 	}
 
 	return nil, nil
@@ -55,7 +55,7 @@ func (k *committer) handleConflict(ctx context.Context) (*worker.Outcome, error)
 // handleChange handles a batch that failed on a change or a read check. The inbox record comes
 // first in the batch, so the message is known not to be committed.
 func (k *committer) handleChange(ctx context.Context) (*worker.Outcome, error) {
-	c := k.refused()
+	c := k.failedOperation()
 	if c.ID == inboxRecordID(k.commit.DocumentID) {
 		return k.handleLostClaim(ctx)
 	}
@@ -84,7 +84,7 @@ func (k *committer) handleChange(ctx context.Context) (*worker.Outcome, error) {
 // handlePatch finds out why a patch failed. The service returns the same status for its ETag, its
 // version and its condition.
 func (k *committer) handlePatch(ctx context.Context, c planned, gone bool) error {
-	var found reading
+	var found readResult
 	if !gone && (c.version != nil || c.ETag != "" && c.Condition != "") {
 		var err error
 		found, err = k.lookup().current(ctx, c.ID)
@@ -120,11 +120,11 @@ func (k *committer) handlePatch(ctx context.Context, c planned, gone bool) error
 // uniqueKeyViolation returns an error if the last write conflicted on a unique key, not on an id.
 // Running the handler again would not help.
 func (k *committer) uniqueKeyViolation(ctx context.Context) error {
-	if k.last.class != exists || len(k.sess.layout.uniqueKeys) == 0 {
+	if k.last.class != exists || len(k.conn.layout.uniqueKeys) == 0 {
 		return nil
 	}
 
-	c := k.refused()
+	c := k.failedOperation()
 	if c.Kind == worker.ChangeInsert {
 		found, err := k.lookup().current(ctx, c.ID)
 		if err != nil || found.document != nil {
@@ -132,15 +132,15 @@ func (k *committer) uniqueKeyViolation(ctx context.Context) error {
 		}
 	}
 
-	k.store.doubted.Store(nil)
+	k.store.pendingProbe.Store(nil)
 	return uncertain(reason.DocumentConflict, &resultError{result: k.last.result},
 		"Document %q would violate a unique key of the container (%s). Nothing was stored. "+
 			"Correct the other document and reprocess this message, or discard it.",
-		c.ID, k.sess.layout.describeUniqueKeys())
+		c.ID, k.conn.layout.describeUniqueKeys())
 }
 
 func (k *committer) movedError() error {
-	return &worker.StateMovedError{Document: k.refused().ID, Cause: &resultError{result: k.last.result}}
+	return &worker.StateMovedError{Document: k.failedOperation().ID, Cause: &resultError{result: k.last.result}}
 }
 
 func conditionFailed(id string) error {

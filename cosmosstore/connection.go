@@ -15,15 +15,15 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// session is a client that has read its account, and a container whose layout is known. Once it is
+// connection is a client that has read its account, and a container whose layout is known. Once it is
 // open it does not change, except for its synchronised fields.
-type session struct {
+type connection struct {
 	client    *azcosmos.Client
 	container *azcosmos.ContainerClient
 	layout    layout
 	readAt    time.Time
-	// unfit is the newest reason why the documents of a message do not fit the container.
-	unfit atomic.Pointer[worker.MisconfiguredError]
+	// incompatible is the newest reason why the documents of a message do not fit the container.
+	incompatible atomic.Pointer[worker.MisconfiguredError]
 	// checksDeniedUntil is the Unix time in nanoseconds until which commits omit read checks.
 	checksDeniedUntil atomic.Int64
 	// warned holds the findings that commits have logged.
@@ -41,41 +41,41 @@ const (
 	connectTimeout = 20 * time.Second
 	// containerMaxAge is how old the store's knowledge of its container may be, and renewPause how
 	// long it waits before it reads the container once more after that has failed.
-	containerMaxAge = 5 * time.Minute
-	renewPause      = time.Minute
+	containerMaxAge   = 5 * time.Minute
+	refreshRetryDelay = time.Minute
 )
 
 // errClosed is returned by a closed store.
 var errClosed = errors.New("cosmosstore: the store is closed")
 
-// session returns the store's session, opening one if needed. An old session is refreshed in the
+// connection returns the store's session, opening one if needed. An old session is refreshed in the
 // background, to detect changes such as a new default TTL that would expire new documents.
-func (s *Store) session(ctx context.Context) (*session, error) {
+func (s *Store) connection(ctx context.Context) (*connection, error) {
 	if ctx.Err() != nil {
-		return nil, noTime(ctx, opReadContainer, "no time to begin")
+		return nil, timeoutError(ctx, opReadContainer, "no time to begin")
 	}
 
 	s.mu.Lock()
-	sess := s.current
-	if sess != nil && sess.old() && time.Now().After(s.pausedUntil) {
+	conn := s.current
+	if conn != nil && conn.needsRefresh() && time.Now().After(s.nextRefresh) {
 		s.openLocked(ctx)
 	}
 
 	s.mu.Unlock()
-	if sess != nil {
-		return sess, nil
+	if conn != nil {
+		return conn, nil
 	}
 
-	return s.renewed(ctx)
+	return s.reconnect(ctx)
 }
 
-// old reports whether the account and container metadata are due for a refresh.
-func (s *session) old() bool { return time.Since(s.readAt) > containerMaxAge }
+// needsRefresh reports whether the account and container metadata are due for a refresh.
+func (s *connection) needsRefresh() bool { return time.Since(s.readAt) > containerMaxAge }
 
-// renewed returns a newly opened session. azcosmos ignores the caller's deadline while it reads the
+// reconnect returns a newly opened session. azcosmos ignores the caller's deadline while it reads the
 // account and caches a failure for five minutes, so each open uses a new client and a separate
 // goroutine that the caller need not wait for.
-func (s *Store) renewed(ctx context.Context) (*session, error) {
+func (s *Store) reconnect(ctx context.Context) (*connection, error) {
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
@@ -88,18 +88,18 @@ func (s *Store) renewed(ctx context.Context) (*session, error) {
 	case <-next.opened:
 		return next, next.err
 	case <-ctx.Done():
-		return nil, noTime(ctx, opReadContainer, "the account did not respond in time")
+		return nil, timeoutError(ctx, opReadContainer, "the account did not respond in time")
 	}
 }
 
 // openLocked returns the session that is being opened, or begins to open one. The caller holds mu.
-func (s *Store) openLocked(ctx context.Context) *session {
+func (s *Store) openLocked(ctx context.Context) *connection {
 	if s.opening != nil {
 		return s.opening
 	}
 
-	ctx, cancel := detached(ctx)
-	next := &session{opened: make(chan struct{}), cancel: cancel, readAt: time.Now()}
+	ctx, cancel := connectContext(ctx)
+	next := &connection{opened: make(chan struct{}), cancel: cancel, readAt: time.Now()}
 	s.opening = next
 	s.openers.Go(func() {
 		defer cancel()
@@ -117,28 +117,28 @@ func (s *Store) openLocked(ctx context.Context) *session {
 		}
 
 		next.close()
-		if incurable(err) {
+		if isPermanent(err) {
 			s.replaceLocked(nil)
 		}
 
-		s.pausedUntil = time.Now().Add(renewPause) // any other failure changes nothing for a session that is in use
+		s.nextRefresh = time.Now().Add(refreshRetryDelay) // any other failure changes nothing for a session that is in use
 	})
 
 	return next
 }
 
-func (s *session) close() {
+func (s *connection) close() {
 	if s.client != nil {
 		s.client.Close()
 	}
 }
 
 // replaceLocked makes another session the current one, or none. The caller holds mu.
-func (s *Store) replaceLocked(next *session) {
+func (s *Store) replaceLocked(next *connection) {
 	if old := s.current; old != nil {
 		old.close()
 		if next != nil && reflect.DeepEqual(next.layout, old.layout) {
-			next.unfit.Store(old.unfit.Load())
+			next.incompatible.Store(old.incompatible.Load())
 		}
 	}
 	s.current = next
@@ -146,9 +146,9 @@ func (s *Store) replaceLocked(next *session) {
 
 // open makes a client and reads account and container. The first read of a client reads the account
 // before it.
-func (s *Store) open(ctx context.Context, sess *session) (err error) {
-	if sess.client, err = s.newClient(); err == nil {
-		sess.container, err = sess.client.NewContainer(s.opts.Database, s.opts.Container)
+func (s *Store) open(ctx context.Context, conn *connection) (err error) {
+	if conn.client, err = s.newClient(); err == nil {
+		conn.container, err = conn.client.NewContainer(s.opts.Database, s.opts.Container)
 	}
 	if err != nil {
 		return &worker.MisconfiguredError{
@@ -157,15 +157,15 @@ func (s *Store) open(ctx context.Context, sess *session) (err error) {
 		}
 	}
 
-	p, err := s.readContainer(ctx, sess)
+	p, err := s.readContainer(ctx, conn)
 	if err != nil {
 		return err
 	}
-	if sess.layout, err = layoutOf(p, s.opts); err != nil {
+	if conn.layout, err = layoutOf(p, s.opts); err != nil {
 		return err
 	}
 
-	s.connected.Do(func() {
+	s.containerWarning.Do(func() {
 		s.warn(ctx, "container cannot hold every message", keyFindings(p.PartitionKeyDefinition, s.opts)...)
 	})
 	return s.checkRegions(ctx)
@@ -173,14 +173,14 @@ func (s *Store) open(ctx context.Context, sess *session) (err error) {
 
 // checkRegions rejects an account with multi-region writes.
 func (s *Store) checkRegions(ctx context.Context) error {
-	if s.requests.severalRegions.Load() {
-		return storeError(ctx, resultOf(opReadContainer, nil, errSeveralRegions))
+	if s.requests.multiRegionWrites.Load() {
+		return storeError(ctx, resultOf(opReadContainer, nil, errMultiRegionWrites))
 	}
 	return nil
 }
 
-func (s *Store) readContainer(ctx context.Context, sess *session) (azcosmos.ContainerProperties, error) {
-	resp, err := sess.container.Read(ctx, nil)
+func (s *Store) readContainer(ctx context.Context, conn *connection) (azcosmos.ContainerProperties, error) {
+	resp, err := conn.container.Read(ctx, nil)
 	r := resultOf(opReadContainer, resp.RawResponse, err)
 	if err := probeError(ctx, r); err != nil {
 		return azcosmos.ContainerProperties{}, err
@@ -222,11 +222,11 @@ func (s *Store) newClient() (*azcosmos.Client, error) {
 	return azcosmos.NewClientWithKey(s.opts.Endpoint, key, o)
 }
 
-// forget drops a session, so the next call reads the account and container again.
-func (s *Store) forget(sess *session) {
+// disconnect drops a session, so the next call reads the account and container again.
+func (s *Store) disconnect(conn *connection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.current == sess {
+	if s.current == conn {
 		s.replaceLocked(nil)
 	}
 }

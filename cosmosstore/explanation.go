@@ -11,8 +11,8 @@ import (
 
 // explanation is the service's detail for a 401 or 403, which have many possible causes.
 type explanation struct {
-	said string // the part of its sentence that was recognised, or ""
-	fix  string // what to do about that
+	excerpt string // the part of its sentence that was recognised, or ""
+	fix     string // what to do about that
 }
 
 const (
@@ -20,11 +20,11 @@ const (
 		"endpoint: from inside its virtual network, with a private DNS zone that resolves the account's name. A change takes up to 15 minutes to work."
 	fixRole = "Give the identity a data plane role with this action, such as Cosmos DB Built-in Data Contributor; a role of the control " +
 		"plane, such as Contributor, does not hold it. A new role takes some minutes to work."
-	fixClock    = "Set the clock of this machine: the service takes signatures and tokens of the last 15 minutes."
-	fixLocal    = "The account takes no keys: sign in with an identity that has a data plane role, instead of with a key."
-	fixKey      = "Check that the key belongs to this account and has not been rotated."
-	fixBlocked  = "Check the firewall and the private endpoint of the account, then the key or the role of the identity."
-	fixDataOnly = "Use the account key, or an identity with a data plane role: a token cannot do this."
+	fixClock     = "Set the clock of this machine: the service takes signatures and tokens of the last 15 minutes."
+	fixLocalAuth = "The account takes no keys: sign in with an identity that has a data plane role, instead of with a key."
+	fixKey       = "Check that the key belongs to this account and has not been rotated."
+	fixBlocked   = "Check the firewall and the private endpoint of the account, then the key or the role of the identity."
+	fixDataOnly  = "Use the account key, or an identity with a data plane role: a token cannot do this."
 )
 
 // explanations match the service messages that identify a cause. Only the match is quoted, because
@@ -62,7 +62,7 @@ var explanations = []struct {
 		regexp.MustCompile(`(?i)(AAD|authorization|access) token (is|has|was) [a-z ]{0,40}(expired|not yet valid)`),
 		fixClock,
 	},
-	{regexp.MustCompile(`Local Authorization is disabled\. Use an AAD token to authorize all requests`), fixLocal},
+	{regexp.MustCompile(`Local Authorization is disabled\. Use an AAD token to authorize all requests`), fixLocalAuth},
 	{regexp.MustCompile(`cannot be authorized by AAD token in data plane`), fixDataOnly},
 	{regexp.MustCompile(`The input authorization token can't serve the request`), fixKey},
 }
@@ -78,18 +78,18 @@ func explain(r *http.Response) explanation {
 		return explanation{}
 	}
 
-	var reply struct {
+	var payload struct {
 		Message string `json:"message"`
 	}
 	text := string(body)
-	if json.Unmarshal(body, &reply) == nil && reply.Message != "" {
-		text = reply.Message
+	if json.Unmarshal(body, &payload) == nil && payload.Message != "" {
+		text = payload.Message
 	}
 
 	text = strings.ReplaceAll(text, `\/`, "/") // a message may be JSON inside of JSON
 	for _, e := range explanations {
-		if said := e.pattern.FindString(text); said != "" {
-			return explanation{said, e.fix}
+		if excerpt := e.pattern.FindString(text); excerpt != "" {
+			return explanation{excerpt, e.fix}
 		}
 	}
 

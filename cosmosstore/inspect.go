@@ -44,15 +44,15 @@ type StoredDocument struct {
 // Inspect returns the documents stored for a document ID, or [worker.ErrNotFound]. An empty
 // partition defaults to the document ID. Other errors are as for [Store.Find].
 func (s *Store) Inspect(ctx context.Context, partition, documentID string) (i Inspection, err error) {
-	ctx, calls := counted(ctx)
-	defer func() { i.Calls, i.Charge = calls.n, calls.charge }()
+	ctx, stats := withRequestStats(ctx)
+	defer func() { i.Calls, i.Charge = stats.count, stats.charge }()
 
 	l, err := s.lookup(ctx, partition, documentID)
 	if err != nil {
 		return Inspection{}, err
 	}
 
-	ids := l.sess.layout.recordIDs(documentID)
+	ids := l.conn.layout.recordIDs(documentID)
 	r, err := l.find(ctx, ids)
 	if err != nil {
 		return Inspection{}, err
@@ -73,15 +73,15 @@ func (s *Store) Inspect(ctx context.Context, partition, documentID string) (i In
 		if n < len(ids) {
 			id = ids[n]
 		}
-		f, err := l.one(ctx, id)
+		found, err := l.get(ctx, id)
 		if err != nil {
 			return i, err
 		}
-		if f.document != nil {
+		if found.document != nil {
 			i.Documents = append(
 				i.Documents,
-				StoredDocument{ID: id, Name: name, Type: stringOf(f.document[storable.MemberType]),
-					Content: f.content(), Body: f.body, ETag: f.etag(), ModifiedAt: f.modifiedAt()},
+				StoredDocument{ID: id, Name: name, Type: stringOf(found.document[storable.MemberType]),
+					Content: found.content(), Body: found.body, ETag: found.etag(), ModifiedAt: found.modifiedAt()},
 			)
 		}
 	}

@@ -69,23 +69,23 @@ func (l *Journal) create(ctx context.Context, partition, id string, content work
 		return fmt.Errorf("cosmosstore: the id %q of a journal entry %s", id, problem)
 	}
 
-	sess, err := l.store.session(ctx)
+	conn, err := l.store.connection(ctx)
 	if err != nil {
 		return err
 	}
 
 	p := plan{partition: partition}
-	if sess.layout.byID() {
+	if conn.layout.byID() {
 		p.partition = id
 	}
 
-	d := sess.layout.document(p.partition, id, content)
+	d := conn.layout.document(p.partition, id, content)
 	d["at"] = encoded(at.UTC())
 	p.operations = []planned{{Change: worker.Change{Kind: changeCreate, ID: id}, body: d.encode()}}
-	ctx, calls := counted(ctx)
+	ctx, stats := withRequestStats(ctx)
 
 	// The ID is unique, so a conflict can only be with an earlier attempt of this write.
-	_, err = (&committer{store: l.store, sess: sess, calls: calls, plan: p}).run(ctx)
+	_, err = (&committer{store: l.store, conn: conn, stats: stats, plan: p}).run(ctx)
 	return err
 }
 
@@ -97,14 +97,14 @@ func (l *Journal) Entries(ctx context.Context, q JournalQuery) iter.Seq2[Journal
 	return func(yield func(JournalEntry, error) bool) {
 		q := q
 		q.Most = cmp.Or(q.Most, math.MaxInt32) // counts down across partitions
-		sess, err := l.store.session(ctx)
+		conn, err := l.store.connection(ctx)
 		if err != nil {
 			yield(JournalEntry{}, err)
 			return
 		}
 
-		for _, partition := range partitionsOf(sess.layout, q) {
-			entries, err := l.newest(ctx, sess, partition, q)
+		for _, partition := range partitionsOf(conn.layout, q) {
+			entries, err := l.newest(ctx, conn, partition, q)
 			if err != nil {
 				yield(JournalEntry{}, err)
 				return
@@ -141,10 +141,10 @@ const (
 // newest returns the newest matching entries of one partition. It orders by _ts and stops early,
 // which works under any indexing policy (https://learn.microsoft.com/azure/cosmos-db/index-policy).
 // A cross-partition query is read in full.
-func (l *Journal) newest(ctx context.Context, sess *session, partition string, q JournalQuery) ([]JournalEntry, error) {
+func (l *Journal) newest(ctx context.Context, conn *connection, partition string, q JournalQuery) ([]JournalEntry, error) {
 	key := azcosmos.NewPartitionKey()
 	if partition != "" {
-		key = sess.layout.partitionKey(partition)
+		key = conn.layout.partitionKey(partition)
 	}
 
 	text, parameters := queryText(q, partition)
@@ -154,13 +154,13 @@ func (l *Journal) newest(ctx context.Context, sess *session, partition string, q
 
 	pageSize := min(max(q.Most, minJournalPage), maxJournalPage)
 	options := &azcosmos.QueryOptions{QueryParameters: parameters, PageSizeHint: int32(pageSize)}
-	pager := sess.container.NewQueryItemsPager(text, key, options)
+	pager := conn.container.NewQueryItemsPager(text, key, options)
 	var found []JournalEntry
 	last := int64(math.MinInt64) // the oldest _ts that can still be in the result
 	for older := true; older && pager.More(); {
 		page, err := pager.NextPage(ctx)
 		if err != nil {
-			return nil, l.store.failed(ctx, sess, resultOf(opQuery, nil, err))
+			return nil, l.store.failed(ctx, conn, resultOf(opQuery, nil, err))
 		}
 
 		for _, item := range page.Items {

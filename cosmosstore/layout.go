@@ -97,7 +97,7 @@ func layoutOf(p azcosmos.ContainerProperties, o Options) (layout, error) {
 	var errs []error
 	for _, f := range containerFindings(p, o) {
 		if f.Severity == Fault {
-			errs = append(errs, misfit(f.Fix, "%s", f.Text))
+			errs = append(errs, incompatibility(f.Fix, "%s", f.Text))
 		}
 	}
 
@@ -136,16 +136,16 @@ type incompatibleError struct{ text string }
 
 func (e *incompatibleError) Error() string { return "cosmosstore: " + e.text }
 
-// misfit returns the error for a container that cannot hold a document.
-func misfit(fix, format string, args ...any) error {
+// incompatibility returns the error for a container that cannot hold a document.
+func incompatibility(fix, format string, args ...any) error {
 	return &worker.MisconfiguredError{Fix: fix, Cause: &incompatibleError{fmt.Sprintf(format, args...)}}
 }
 
-// incurable reports whether an error lasts until the account, container or options change.
-func incurable(err error) bool {
+// isPermanent reports whether an error lasts until the account, container or options change.
+func isPermanent(err error) bool {
 	if _, ok := errors.AsType[*incompatibleError](err); ok {
 		return true
 	}
 	e, ok := errors.AsType[*resultError](err)
-	return ok && e.answer.failure == severalRegions
+	return ok && e.response.failure == multiRegionWrites
 }

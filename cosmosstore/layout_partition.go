@@ -24,7 +24,7 @@ func (l layout) partitionValues(partition string) []any {
 func (l layout) levelError(given int) error {
 	f := levelMismatch(l.keyPath, len(l.paths), given)
 
-	return misfit(f.Fix, "%s", f.Text)
+	return incompatibility(f.Fix, "%s", f.Text)
 }
 
 // partitionKey returns the key that addresses a partition in a request.

@@ -48,7 +48,7 @@ func (l lookup) marker(ctx context.Context) (*worker.Record, error) {
 		return nil, nil
 	}
 
-	found, err := l.one(ctx, ids[0])
+	found, err := l.get(ctx, ids[0])
 	if err != nil {
 		return nil, err
 	}

@@ -17,13 +17,13 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// againPause is the delay before rereading a document whose absence the primary did not confirm.
-const againPause = 50 * time.Millisecond
+// rereadDelay is the delay before rereading a document whose absence the primary did not confirm.
+const rereadDelay = 50 * time.Millisecond
 
 // lookup reads the documents of one message.
 type lookup struct {
 	store      *Store
-	sess       *session
+	conn       *connection
 	partition  string
 	documentID string
 	token      string // a session token, or "": reads see what the reply that carried it saw
@@ -39,14 +39,14 @@ func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.
 		return worker.Record{}, err
 	}
 
-	ids := l.sess.layout.recordIDs(documentID)
+	ids := l.conn.layout.recordIDs(documentID)
 	r, err := l.find(ctx, ids)
 	if r.Claim != nil && r.Claim.Released { // the document may carry an earlier record
 		return l.find(ctx, ids[1:])
 	}
 
 	unrecorded := errors.Is(err, worker.ErrNotFound) || err == nil && r.Attempt == ""
-	if !unrecorded || l.sess.layout.inboxRecords || l.sess.layout.byID() {
+	if !unrecorded || l.conn.layout.inboxRecords || l.conn.layout.byID() {
 		return r, err
 	}
 
@@ -63,23 +63,23 @@ func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.
 
 // Read implements [worker.Store]. It reads from the primary, so it sees every completed commit.
 func (s *Store) Read(ctx context.Context, partition, id string) (state worker.State, err error) {
-	ctx, calls := counted(ctx)
-	defer func() { state.Calls, state.Charge = calls.n, calls.charge }()
+	ctx, stats := withRequestStats(ctx)
+	defer func() { state.Calls, state.Charge = stats.count, stats.charge }()
 
 	l, err := s.lookup(ctx, partition, id)
 	if err != nil {
 		return worker.State{}, err
 	}
 
-	f, err := l.current(ctx, id)
+	found, err := l.current(ctx, id)
 	switch {
 	case err != nil:
 		return worker.State{}, err
-	case f.document == nil:
+	case found.document == nil:
 		return worker.State{}, fmt.Errorf("%w: %q in partition %q", worker.ErrNotFound, id, partition)
 	}
 
-	return l.sess.layout.stateOf(f), nil
+	return l.conn.layout.stateOf(found), nil
 }
 
 // lookup starts a search for a document ID in a partition, which defaults to the ID itself.
@@ -87,11 +87,11 @@ func (s *Store) lookup(ctx context.Context, partition, documentID string) (looku
 	if problem := storable.IDProblem(documentID); problem != "" {
 		return lookup{}, fmt.Errorf("%w: the id %q %s", worker.ErrNotFound, documentID, problem)
 	}
-	sess, err := s.session(ctx)
-	if n := len(partitionkey.Decode(partition)); err == nil && n > len(sess.layout.paths) {
-		err = sess.layout.levelError(n)
+	conn, err := s.connection(ctx)
+	if n := len(partitionkey.Decode(partition)); err == nil && n > len(conn.layout.paths) {
+		err = conn.layout.levelError(n)
 	}
-	return lookup{store: s, sess: sess, partition: cmp.Or(partition, documentID), documentID: documentID}, err
+	return lookup{store: s, conn: conn, partition: cmp.Or(partition, documentID), documentID: documentID}, err
 }
 
 func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
@@ -110,7 +110,7 @@ func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
 }
 
 // current reads the latest version of a document from the primary. The document is nil if absent.
-func (l lookup) current(ctx context.Context, id string) (reading, error) {
+func (l lookup) current(ctx context.Context, id string) (readResult, error) {
 	primary := l
 	primary.token = ""
 
@@ -119,33 +119,33 @@ func (l lookup) current(ctx context.Context, id string) (reading, error) {
 	case done:
 		return found, nil
 	case absent:
-		return reading{}, nil
-	case misconfigured, refused: // a role that permits no batches can still read replicas
-		return l.one(ctx, id)
+		return readResult{}, nil
+	case misconfigured, rejected: // a role that permits no batches can still read replicas
+		return l.get(ctx, id)
 	}
-	return reading{}, l.store.failed(ctx, l.sess, found.result)
+	return readResult{}, l.store.failed(ctx, l.conn, found.result)
 }
 
-// one reads a document from a replica, and confirms its absence at the primary. The document is nil
+// get reads a document from a replica, and confirms its absence at the primary. The document is nil
 // if absent.
-func (l lookup) one(ctx context.Context, id string) (reading, error) {
-	g := l.read(ctx, id)
-	if g.class == refused && g.answer.status == http.StatusBadRequest && l.token != "" {
+func (l lookup) get(ctx context.Context, id string) (readResult, error) {
+	found := l.read(ctx, id)
+	if found.class == rejected && found.response.status == http.StatusBadRequest && l.token != "" {
 		l.token = "" // a gateway that does not understand the token answers like this
-		g = l.read(ctx, id)
+		found = l.read(ctx, id)
 	}
-	switch g.class {
+	switch found.class {
 	case done:
-		return g, nil
-	case absent, lagging, unexpected, refused:
-		return l.atPrimary(ctx, id, g)
+		return found, nil
+	case absent, lagging, unexpected, rejected:
+		return l.atPrimary(ctx, id, found)
 	}
-	return reading{}, l.store.failed(ctx, l.sess, g.result)
+	return readResult{}, l.store.failed(ctx, l.conn, found.result)
 }
 
 // atPrimary follows the unsuccessful replica read g. If the role permits no batches, two replica
 // reads establish absence.
-func (l lookup) atPrimary(ctx context.Context, id string, g reading) (reading, error) {
+func (l lookup) atPrimary(ctx context.Context, id string, found readResult) (readResult, error) {
 	primary := l
 	primary.token = ""
 	p := primary.readBatch(ctx, []string{id})[0]
@@ -153,55 +153,55 @@ func (l lookup) atPrimary(ctx context.Context, id string, g reading) (reading, e
 	case p.class == done:
 		return p, nil
 	case p.class == absent:
-		return reading{}, nil
-	case p.class == unavailable, g.class == unexpected && p.class == misconfigured:
-		return reading{}, l.store.failed(ctx, l.sess, p.result)
-	case g.class == lagging:
-		return reading{}, l.store.failed(ctx, l.sess, g.result)
-	case g.class == absent:
-		if !backoff.Sleep(ctx, againPause) {
-			return reading{}, noTime(ctx, opRead, "no answer in time")
+		return readResult{}, nil
+	case p.class == unavailable, found.class == unexpected && p.class == misconfigured:
+		return readResult{}, l.store.failed(ctx, l.conn, p.result)
+	case found.class == lagging:
+		return readResult{}, l.store.failed(ctx, l.conn, found.result)
+	case found.class == absent:
+		if !backoff.Sleep(ctx, rereadDelay) {
+			return readResult{}, timeoutError(ctx, opRead, "no answer in time")
 		}
-		if g = l.read(ctx, id); g.class == done || g.class == absent {
-			return g, nil
+		if found = l.read(ctx, id); found.class == done || found.class == absent {
+			return found, nil
 		}
-		return reading{}, l.store.failed(ctx, l.sess, g.result)
+		return readResult{}, l.store.failed(ctx, l.conn, found.result)
 	}
 
-	l.store.report(ctx, g.result, l.documentID)
-	if err := l.store.probe(ctx, l.sess); err != nil {
-		return reading{}, err
+	l.store.logUnexpected(ctx, found.result, l.documentID)
+	if err := l.store.probe(ctx, l.conn); err != nil {
+		return readResult{}, err
 	}
 
-	return reading{}, uncertain(reason.ConflictUnread, &resultError{result: g.result},
+	return readResult{}, uncertain(reason.ConflictUnread, &resultError{result: found.result},
 		"The document %q of this message cannot be read (%v), while others can. Look at it by hand, and "+
 			"reprocess this message.",
-		l.documentID, g.answer)
+		l.documentID, found.response)
 }
 
 // record returns the record of the message from the first of the documents with these ids that can
 // be read, each of which may carry it, or nil when there is none.
 func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error) {
-	var unread error
+	var readErr error
 	for _, id := range ids {
-		f, err := l.one(ctx, id)
-		if l.token == "" && stringOf(f.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
-			f, err = l.current(ctx, id)
+		found, err := l.get(ctx, id)
+		if l.token == "" && stringOf(found.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
+			found, err = l.current(ctx, id)
 		}
 
 		switch {
 		case isUncertain(err): // another document of the commit may decide
-			unread = err
+			readErr = err
 		case err != nil:
 			return nil, err
-		case f.document != nil:
-			l.store.doubted.Store(nil)
-			l.token = f.answer.session
-			return l.complete(ctx, f)
+		case found.document != nil:
+			l.store.pendingProbe.Store(nil)
+			l.token = found.response.sessionToken
+			return l.complete(ctx, found)
 		}
 	}
 
-	return nil, unread
+	return nil, readErr
 }
 
 func isUncertain(err error) bool {
@@ -210,8 +210,8 @@ func isUncertain(err error) bool {
 }
 
 // complete adds the content and the missing parts to a record.
-func (l lookup) complete(ctx context.Context, g reading) (*worker.Record, error) {
-	r := g.record(serviceTime(g.answer.date))
+func (l lookup) complete(ctx context.Context, found readResult) (*worker.Record, error) {
+	r := found.record(serviceTime(found.response.date))
 	own := r.DocumentID != l.documentID
 	r.DocumentID = l.documentID
 	if r.Unknown != "" || r.Claim != nil { // what its parts are is not known either, or there are none yet
@@ -221,8 +221,8 @@ func (l lookup) complete(ctx context.Context, g reading) (*worker.Record, error)
 		r.Type, r.Content = "", nil
 	}
 
-	if own && string(g.request()["documents"]) != "0" {
-		first, err := l.one(ctx, l.documentID)
+	if own && string(found.request()["documents"]) != "0" {
+		first, err := l.get(ctx, l.documentID)
 		if err != nil && !isUncertain(err) {
 			return nil, err
 		}
@@ -231,7 +231,7 @@ func (l lookup) complete(ctx context.Context, g reading) (*worker.Record, error)
 		}
 	}
 
-	err := l.addMissing(ctx, &r, valueOf[map[string]int64](g.request()["partTTLs"]))
+	err := l.addMissing(ctx, &r, valueOf[map[string]int64](found.request()["partTTLs"]))
 	return &r, err
 }
 
@@ -245,26 +245,26 @@ func (l lookup) addMissing(ctx context.Context, r *worker.Record, ttls map[strin
 	// No commit has more. A program that wrote a longer list into the document must not make each
 	// repeat of it look for them all.
 	for _, name := range r.Parts[:min(len(r.Parts), storable.MaxOperations)] {
-		ttl, mortal := ttls[name]
-		if !mortal || age <= time.Duration(ttl)*time.Second-time.Minute { // a minute is left for clocks that differ
+		ttl, expires := ttls[name]
+		if !expires || age <= time.Duration(ttl)*time.Second-time.Minute { // a minute is left for clocks that differ
 			parts, ids = append(parts, name), append(ids, identity.PartDocumentID(l.documentID, name))
 		}
 	}
 
-	if len(ids) > 1 && !l.sess.layout.byID() {
+	if len(ids) > 1 && !l.conn.layout.byID() {
 		readings := l.readBatch(ctx, ids) // one that is absent fails the whole batch, and so does much else
-		missing := func(g reading) bool { return !g.writtenBy(r.Attempt) }
+		missing := func(found readResult) bool { return !found.writtenBy(r.Attempt) }
 		if len(readings) == len(ids) && !slices.ContainsFunc(readings, missing) {
 			return nil
 		}
 	}
 
 	for i, id := range ids {
-		g, err := l.one(ctx, id)
+		found, err := l.get(ctx, id)
 		if err != nil {
 			return err
 		}
-		if !g.writtenBy(r.Attempt) {
+		if !found.writtenBy(r.Attempt) {
 			r.MissingParts = append(r.MissingParts, parts[i])
 		}
 	}

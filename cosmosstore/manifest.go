@@ -24,7 +24,7 @@ func (s *Store) ReadManifest(ctx context.Context, n int) ([]byte, error) {
 		return nil, err
 	}
 
-	found, err := l.one(ctx, id)
+	found, err := l.get(ctx, id)
 	if err != nil || found.document == nil {
 		return nil, err
 	}
@@ -35,17 +35,17 @@ func (s *Store) ReadManifest(ctx context.Context, n int) ([]byte, error) {
 
 // CreateManifest implements [worker.ManifestStore].
 func (s *Store) CreateManifest(ctx context.Context, n int, entry []byte) error {
-	sess, err := s.session(ctx)
+	conn, err := s.connection(ctx)
 	if err != nil {
 		return err
 	}
 
 	id := manifestID(n)
-	d := sess.layout.document(id, id, worker.Document{Type: manifestType, Content: entry, TTL: neverExpires})
+	d := conn.layout.document(id, id, worker.Document{Type: manifestType, Content: entry, TTL: neverExpires})
 	create := planned{Change: worker.Change{Kind: changeCreate, ID: id}, body: d.encode()}
 
-	ctx, calls := counted(ctx)
-	k := &committer{store: s, sess: sess, calls: calls, plan: plan{partition: id, operations: []planned{create}}}
+	ctx, stats := withRequestStats(ctx)
+	k := &committer{store: s, conn: conn, stats: stats, plan: plan{partition: id, operations: []planned{create}}}
 	_, err = k.run(ctx)
 	return err
 }

@@ -170,11 +170,11 @@ func (o Options) validate() error {
 }
 
 func (o Options) validateNames(bad func(option, format string, args ...any)) {
-	for _, n := range []struct{ option, words, value string }{{"Database", "database", o.Database}, {"Container", "container", o.Container}} {
+	for _, n := range []struct{ option, label, value string }{{"Database", "database", o.Database}, {"Container", "container", o.Container}} {
 		if n.value == "" {
-			bad(n.option, "%s is missing", n.words)
+			bad(n.option, "%s is missing", n.label)
 		} else if strings.ContainsAny(n.value, `/\?#"%`) || strings.TrimSpace(n.value) != n.value {
-			bad(n.option, "%s %q holds a character that such a name cannot hold", n.words, n.value)
+			bad(n.option, "%s %q holds a character that such a name cannot hold", n.label, n.value)
 		}
 	}
 	for _, name := range o.Types {
@@ -231,7 +231,7 @@ func (l Lifetime) total() time.Duration {
 
 // retentionWarnings warns of data that expires while its message can still be redelivered. A zero
 // TTL never expires. It is a pure function.
-func (l Lifetime) retentionWarnings(what string, ttl time.Duration) []Finding {
+func (l Lifetime) retentionWarnings(subject string, ttl time.Duration) []Finding {
 	if ttl <= 0 || l == (Lifetime{}) || ttl > l.total() {
 		return nil
 	}
@@ -240,7 +240,7 @@ func (l Lifetime) retentionWarnings(what string, ttl time.Duration) []Finding {
 			"Keep them longer than that, or for ever.",
 			"%s are kept for %v, and a message can come back for %v (locks %v x %d, "+
 				"time to live %v, review %v)",
-			what,
+			subject,
 			ttl,
 			l.total(),
 			l.Lock,
@@ -256,13 +256,13 @@ func (o Options) inboxRecordWarnings() []Finding {
 	return o.Lifetime.retentionWarnings("inbox records", o.InboxRecordTTL)
 }
 
-// forgotten is the log message for inbox records that expire too early.
-const forgotten = "keys are forgotten too early"
+// shortRetention is the log message for inbox records that expire too early.
+const shortRetention = "keys are forgotten too early"
 
 // checkLifetime warns, once per store, if the document carrying the inbox record expires too early.
 func (s *Store) checkLifetime(ctx context.Context, first worker.Document) {
-	what := fmt.Sprintf("documents of type %q, which carry the inbox record,", first.Type)
-	if found := s.opts.Lifetime.retentionWarnings(what, first.TTL); found != nil {
-		s.shortLived.Do(func() { s.warn(ctx, forgotten, found...) })
+	subject := fmt.Sprintf("documents of type %q, which carry the inbox record,", first.Type)
+	if found := s.opts.Lifetime.retentionWarnings(subject, first.TTL); found != nil {
+		s.retentionWarning.Do(func() { s.warn(ctx, shortRetention, found...) })
 	}
 }

@@ -105,11 +105,11 @@ func (s *Store) Pending(ctx context.Context, partition, documentID string) (work
 	}
 
 	// Absence means that everything was sent, so a lagging replica must not establish it.
-	f, err := l.current(ctx, outboxID(documentID))
+	found, err := l.current(ctx, outboxID(documentID))
 	if err != nil {
 		return worker.Unsent{}, err
 	}
-	if u, ok := f.unsent(l.partition, serviceTime(f.answer.date)); ok {
+	if u, ok := found.unsent(l.partition, serviceTime(found.response.date)); ok {
 		return u, nil
 	}
 	return worker.Unsent{}, fmt.Errorf("%w: everything of %q was sent", worker.ErrNotFound, documentID)
@@ -165,26 +165,26 @@ func (s *Store) Sent(ctx context.Context, u worker.Unsent) error {
 }
 
 // changeOutbox applies one change to an outbox document.
-func (s *Store) changeOutbox(ctx context.Context, u worker.Unsent, change worker.Change) (written, error) {
-	sess, err := s.session(ctx)
+func (s *Store) changeOutbox(ctx context.Context, u worker.Unsent, change worker.Change) (writeResult, error) {
+	conn, err := s.connection(ctx)
 	if err != nil {
-		return written{}, err
+		return writeResult{}, err
 	}
 
 	o := planned{Change: change, name: storable.PartOutbox}
-	if err := sess.layout.planPatch(&o); err != nil {
-		return written{}, err
+	if err := conn.layout.planPatch(&o); err != nil {
+		return writeResult{}, err
 	}
 
-	w := s.write(ctx, sess, plan{partition: u.Partition, operations: []planned{o}})
+	w := s.write(ctx, conn, plan{partition: u.Partition, operations: []planned{o}})
 	switch {
 	case w.class == done:
 		return w, nil
-	case w.ofChange():
+	case w.failedOnChange():
 		return w, &worker.StateMovedError{Document: change.ID, Cause: &resultError{result: w.result}}
 	}
 
-	return w, s.failed(ctx, sess, w.result)
+	return w, s.failed(ctx, conn, w.result)
 }
 
 var _ worker.Outbox = (*Store)(nil)

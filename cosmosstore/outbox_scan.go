@@ -66,7 +66,7 @@ func (s *Store) ScanOutboxes(ctx context.Context) iter.Seq2[worker.Unsent, error
 		scan := outboxScan{store: s, yield: yield, seen: map[[2]string]bool{}}
 
 		err := scan.query(ctx, "")
-		if unavailableNow(ctx, err) {
+		if isTransient(ctx, err) {
 			err = scan.queryEachRange(ctx, err)
 		}
 		if err != nil && !scan.stopped {
@@ -75,8 +75,8 @@ func (s *Store) ScanOutboxes(ctx context.Context) iter.Seq2[worker.Unsent, error
 	}
 }
 
-// unavailableNow reports whether a later request might succeed.
-func unavailableNow(ctx context.Context, err error) bool {
+// isTransient reports whether a later request might succeed.
+func isTransient(ctx context.Context, err error) bool {
 	_, unavailable := errors.AsType[*worker.UnavailableError](err)
 	return unavailable && ctx.Err() == nil
 }
@@ -121,7 +121,7 @@ func (s *outboxScan) query(ctx context.Context, rangeID string) error {
 	var token *string
 	for {
 		page, next, err := s.store.outboxPage(ctx, rangeID, token)
-		for n := 1; n < pageAttempts && unavailableNow(ctx, err) && backoff.Sleep(ctx, pageRetryDelay); n++ {
+		for n := 1; n < pageAttempts && isTransient(ctx, err) && backoff.Sleep(ctx, pageRetryDelay); n++ {
 			page, next, err = s.store.outboxPage(ctx, rangeID, token)
 		}
 		if err != nil {
@@ -148,7 +148,7 @@ func (s *Store) outboxPage(ctx context.Context, rangeID string, token *string) (
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 
-	sess, err := s.session(ctx)
+	conn, err := s.connection(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -157,16 +157,16 @@ func (s *Store) outboxPage(ctx context.Context, rangeID string, token *string) (
 	}
 
 	options := &azcosmos.QueryOptions{PageSizeHint: outboxPageSize, ContinuationToken: token}
-	page, err := sess.container.NewQueryItemsPager(outboxQuery, azcosmos.NewPartitionKey(), options).NextPage(ctx)
+	page, err := conn.container.NewQueryItemsPager(outboxQuery, azcosmos.NewPartitionKey(), options).NextPage(ctx)
 	if err != nil {
-		return nil, nil, s.failed(ctx, sess, resultOf(opQuery, nil, err))
+		return nil, nil, s.failed(ctx, conn, resultOf(opQuery, nil, err))
 	}
 
 	var outboxes []worker.Unsent
 	now := serviceTime(page.RawResponse.Header.Get("Date"))
 	for _, item := range page.Items {
 		d := valueOf[document](item)
-		if u, ok := d.unsent(sess.layout.partitionOf(d), now); ok {
+		if u, ok := d.unsent(conn.layout.partitionOf(d), now); ok {
 			outboxes = append(outboxes, u)
 		}
 	}

@@ -29,7 +29,7 @@ const trialID = probeID + ".write"
 // MissingPermissions returns the kinds of request that the account denies. Each write is tried the
 // way commits send it, in a well-formed batch, which is rolled back.
 func (s *Store) MissingPermissions(ctx context.Context) ([]Permission, error) {
-	sess, err := s.session(ctx)
+	conn, err := s.connection(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -38,10 +38,10 @@ func (s *Store) MissingPermissions(ctx context.Context) ([]Permission, error) {
 	for _, p := range []Permission{
 		PermissionBatch, PermissionReplace, PermissionUpsert, PermissionPatch, PermissionDelete, PermissionQuery,
 	} {
-		r, allowed := try(ctx, sess, p)
+		r, allowed := tryPermission(ctx, conn, p)
 		switch {
 		case allowed:
-		case r.class == misconfigured, r.class == refused:
+		case r.class == misconfigured, r.class == rejected:
 			missing = append(missing, p)
 		default:
 			return nil, storeError(ctx, r)
@@ -51,19 +51,19 @@ func (s *Store) MissingPermissions(ctx context.Context) ([]Permission, error) {
 	return missing, nil
 }
 
-// try sends one request without effect, and reports whether the account executed it.
-func try(ctx context.Context, sess *session, p Permission) (r result, allowed bool) {
+// tryPermission sends one request without effect, and reports whether the account executed it.
+func tryPermission(ctx context.Context, conn *connection, p Permission) (r result, allowed bool) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 
-	key := sess.layout.partitionKey(trialID)
+	key := conn.layout.partitionKey(trialID)
 	if p == PermissionQuery {
-		page, err := sess.container.NewQueryItemsPager("SELECT c.id FROM c", key, nil).NextPage(ctx)
+		page, err := conn.container.NewQueryItemsPager("SELECT c.id FROM c", key, nil).NextPage(ctx)
 		return resultOf(opQuery, page.RawResponse, err), err == nil
 	}
 
-	b := sess.container.NewTransactionalBatch(key)
-	body := sess.layout.document(trialID, trialID, worker.Document{Type: "probe"}).encode()
+	b := conn.container.NewTransactionalBatch(key)
+	body := conn.layout.document(trialID, trialID, worker.Document{Type: "probe"}).encode()
 	switch p {
 	case PermissionReplace:
 		b.ReplaceItem(trialID, body, nil)
@@ -80,7 +80,7 @@ func try(ctx context.Context, sess *session, p Permission) (r result, allowed bo
 	}
 	b.ReadItem(probeID, nil) // never exists, so it aborts the batch
 
-	r, results := sendBatch(asking(ctx, opProbe), sess, b, "")
+	r, results := sendBatch(withOperation(ctx, opProbe), conn, b, "")
 	failed := slices.IndexFunc(results, func(op batchResult) bool {
 		return op.Status >= http.StatusBadRequest && op.Status != http.StatusFailedDependency
 	})
@@ -89,7 +89,7 @@ func try(ctx context.Context, sess *session, p Permission) (r result, allowed bo
 	}
 
 	// A conflict means that an emulator without atomic batches kept an earlier trial.
-	r.answer = results[failed].answer(r.answer)
-	r.class = classify(opBatchChange, r.answer)
+	r.response = results[failed].response(r.response)
+	r.class = classify(opBatchChange, r.response)
 	return r, r.class == absent || r.class == exists
 }

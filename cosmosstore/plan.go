@@ -205,7 +205,7 @@ func (l layout) checkCommit(c worker.Commit) error {
 		len(c.Messages),
 	); (together > 1 || l.inboxRecords && !c.WithoutRecord) &&
 		l.byID() {
-		return misfit(
+		return incompatibility(
 			fixRecreate,
 			"a message needs %d documents in one transaction, and in a container with the partition key path /id "+
 				"every document is alone",
@@ -214,12 +214,12 @@ func (l layout) checkCommit(c worker.Commit) error {
 	}
 
 	if c.Replay > 0 && l.defaultTTL == nil {
-		return misfit(fixTTLOff, "a reply is to be kept for %v, and the container ignores times to live", c.Replay)
+		return incompatibility(fixTTLOff, "a reply is to be kept for %v, and the container ignores times to live", c.Replay)
 	}
 
 	for _, d := range c.Documents {
 		if d.TTL > 0 && l.defaultTTL == nil {
-			return misfit(fixTTLOff, "a document of type %+q asks for a time to live, and the container ignores it",
+			return incompatibility(fixTTLOff, "a document of type %+q asks for a time to live, and the container ignores it",
 				d.Type)
 		}
 		path := l.keyPathUnder(d.Type)
@@ -232,7 +232,7 @@ func (l layout) checkCommit(c worker.Commit) error {
 				"a document of the type %+q, which is not among the types that the store was opened for, and %s",
 				d.Type, f.Text)
 		}
-		return misfit(f.Fix, "%s", f.Text)
+		return incompatibility(f.Fix, "%s", f.Text)
 	}
 
 	return nil

@@ -21,14 +21,14 @@ const (
 	maxQueryBytes     = 4 << 20
 )
 
-// notOurs excludes the documents that the store keeps in a message's partition. The id is tested
+// excludeInternal excludes the documents that the store keeps in a message's partition. The id is tested
 // too, since another service may use the same type names.
-const notOurs = "NOT (CONTAINS(c.id, '~part') AND IS_STRING(c.type) AND " +
+const excludeInternal = "NOT (CONTAINS(c.id, '~part') AND IS_STRING(c.type) AND " +
 	"c.type IN ('inboxRecord', 'outbox', 'tombstone'))"
 
 // Query implements [worker.QueryStore]. It fails if the result exceeds 1,000 documents or 4 MiB.
 func (s *Store) Query(ctx context.Context, partition, predicate string, args []any) (worker.QueryResult, error) {
-	ctx, calls := counted(ctx)
+	ctx, stats := withRequestStats(ctx)
 
 	l, err := s.lookup(ctx, partition, probeID)
 	if err != nil {
@@ -37,7 +37,7 @@ func (s *Store) Query(ctx context.Context, partition, predicate string, args []a
 
 	documents, err := l.query(ctx, predicate, args)
 
-	return worker.QueryResult{Documents: documents, Calls: calls.n, Charge: calls.charge}, err
+	return worker.QueryResult{Documents: documents, Calls: stats.count, Charge: stats.charge}, err
 }
 
 func (l lookup) query(ctx context.Context, predicate string, args []any) ([]worker.Read, error) {
@@ -46,8 +46,8 @@ func (l lookup) query(ctx context.Context, predicate string, args []any) ([]work
 		return nil, err
 	}
 
-	text := "SELECT * FROM c WHERE (" + predicate + ") AND " + notOurs
-	pager := l.sess.container.NewQueryItemsPager(text, l.sess.layout.partitionKey(l.partition), options)
+	text := "SELECT * FROM c WHERE (" + predicate + ") AND " + excludeInternal
+	pager := l.conn.container.NewQueryItemsPager(text, l.conn.layout.partitionKey(l.partition), options)
 
 	var found []worker.Read
 	for size := 0; pager.More(); {
@@ -90,9 +90,9 @@ func (l lookup) queryOptions(ctx context.Context, args []any) (*azcosmos.QueryOp
 	// that is behind it.
 	primary := l.readBatch(ctx, []string{probeID})[0]
 	if primary.class != absent {
-		return nil, l.store.failed(ctx, l.sess, primary.result)
+		return nil, l.store.failed(ctx, l.conn, primary.result)
 	}
-	options.SessionToken = &primary.answer.session
+	options.SessionToken = &primary.response.sessionToken
 
 	return options, nil
 }
@@ -100,9 +100,9 @@ func (l lookup) queryOptions(ctx context.Context, args []any) (*azcosmos.QueryOp
 // queryError blames an invalid predicate on the handler, so that it does not open the store breaker.
 func (l lookup) queryError(ctx context.Context, err error) error {
 	r := resultOf(opQuery, nil, err)
-	if r.answer.status == http.StatusBadRequest {
+	if r.response.status == http.StatusBadRequest {
 		return fmt.Errorf(`invalid query predicate (write a reserved word as c["order"]): %w`, &resultError{result: r})
 	}
 
-	return l.store.failed(ctx, l.sess, r)
+	return l.store.failed(ctx, l.conn, r)
 }

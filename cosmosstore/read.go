@@ -9,36 +9,36 @@ import (
 	"github.com/orderworker/orderworker/internal/storable"
 )
 
-// reading is the result of reading one document. The document is nil unless the class is done.
-type reading struct {
+// readResult is the result of reading one document. The document is nil unless the class is done.
+type readResult struct {
 	result
 	document
 	body []byte
 }
 
-// readingOf builds the reading for an ID. A document with another ID is an unexpected response.
-func readingOf(r result, id string, body []byte) reading {
+// readResultOf builds the reading for an ID. A document with another ID is an unexpected response.
+func readResultOf(r result, id string, body []byte) readResult {
 	if r.class != done {
-		return reading{result: r}
+		return readResult{result: r}
 	}
 	d := valueOf[document](body)
 	if d == nil || stringOf(d[storable.MemberID]) != id {
 		r.class = unexpected
-		return reading{result: r}
+		return readResult{result: r}
 	}
-	return reading{r, d, body}
+	return readResult{r, d, body}
 }
 
 // read reads one document.
-func (l lookup) read(ctx context.Context, id string) reading {
+func (l lookup) read(ctx context.Context, id string) readResult {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	opts := &azcosmos.ItemOptions{}
 	if l.token != "" {
 		opts.SessionToken = &l.token
 	}
-	resp, err := l.sess.container.ReadItem(asking(ctx, opRead), l.sess.layout.partitionKey(l.partition), id, opts)
-	return readingOf(resultOf(opRead, resp.RawResponse, err), id, resp.Value)
+	resp, err := l.conn.container.ReadItem(withOperation(ctx, opRead), l.conn.layout.partitionKey(l.partition), id, opts)
+	return readResultOf(resultOf(opRead, resp.RawResponse, err), id, resp.Value)
 }
 
 // readBatch reads documents in one batch, in order. If the batch itself fails, it returns a single
@@ -47,31 +47,31 @@ func (l lookup) read(ctx context.Context, id string) reading {
 // A batch goes to the primary replica in the write region, so its "not found" is authoritative
 // regardless of replica lag. As a POST, it also passes a proxy that breaks GETs. It costs slightly
 // more than a point read, so for a single document it is the last resort.
-func (l lookup) readBatch(ctx context.Context, ids []string) []reading {
-	ctx, cancel := context.WithTimeout(asking(ctx, opRead), operationTimeout)
+func (l lookup) readBatch(ctx context.Context, ids []string) []readResult {
+	ctx, cancel := context.WithTimeout(withOperation(ctx, opRead), operationTimeout)
 	defer cancel()
 
-	b := l.sess.container.NewTransactionalBatch(l.sess.layout.partitionKey(l.partition))
+	b := l.conn.container.NewTransactionalBatch(l.conn.layout.partitionKey(l.partition))
 	for _, id := range ids {
 		b.ReadItem(id, nil)
 	}
 
-	whole, results := sendBatch(ctx, l.sess, b, l.token)
+	overall, results := sendBatch(ctx, l.conn, b, l.token)
 	if len(results) != len(ids) {
 		// Without the word that the container is missing, a 404 may be anybody's.
-		whole.op, whole.class = opRead, classify(opReadContainer, whole.answer)
-		if whole.class == done ||
-			whole.answer.status == http.StatusNotFound && whole.class == misconfigured &&
-				whole.answer.substatus != subOwnerMissing {
-			whole.class = unexpected
+		overall.op, overall.class = opRead, classify(opReadContainer, overall.response)
+		if overall.class == done ||
+			overall.response.status == http.StatusNotFound && overall.class == misconfigured &&
+				overall.response.substatus != subOwnerMissing {
+			overall.class = unexpected
 		}
-		return []reading{{result: whole}}
+		return []readResult{{result: overall}}
 	}
 
-	readings := make([]reading, len(ids))
+	readings := make([]readResult, len(ids))
 	for i, r := range results {
-		a := r.answer(whole.answer)
-		readings[i] = readingOf(result{opRead, classify(opRead, a), a}, ids[i], r.Body)
+		resp := r.response(overall.response)
+		readings[i] = readResultOf(result{opRead, classify(opRead, resp), resp}, ids[i], r.Body)
 	}
 
 	return readings

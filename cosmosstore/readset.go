@@ -25,7 +25,7 @@ var errReadOutdated = errors.New("cosmosstore: the primary has another version")
 // protect makes the plan depend on its reads. A write of a document that was read becomes
 // conditional. Any other read needs a check operation or, where that is impossible, a reread.
 func (k *committer) protect(ctx context.Context) {
-	l := k.sess.layout
+	l := k.conn.layout
 
 	var checks []planned
 	for _, read := range slices.Concat(k.commit.Reads, k.ownReads) {
@@ -61,9 +61,9 @@ const weakerIsolation = "reads are validated before the commit instead of in it"
 
 // mayCheck reports whether the plan can and should have check operations.
 func (k *committer) mayCheck() bool {
-	l := k.sess.layout
+	l := k.conn.layout
 	createOnly := !l.inboxRecords && len(k.commit.Changes) == 0
-	denied := k.checksDenied || time.Now().UnixNano() < k.sess.checksDeniedUntil.Load()
+	denied := k.checksDenied || time.Now().UnixNano() < k.conn.checksDeniedUntil.Load()
 
 	// A stale commit changes nothing, so a reread orders it just as well.
 	return k.state == "" && len(k.plan.operations) > 0 && !createOnly && !denied && !l.byID()
@@ -124,7 +124,7 @@ func (l layout) checksOf(partition string, read worker.Read) []planned {
 
 // checksForbidden reports whether the role may have rejected the last write for its checks alone.
 func (k *committer) checksForbidden() bool {
-	return k.plan.checked && k.last.class == misconfigured && k.last.answer.status == http.StatusForbidden
+	return k.plan.checked && k.last.class == misconfigured && k.last.response.status == http.StatusForbidden
 }
 
 // rememberDenial spares later commits a rejected batch, once a batch without checks has succeeded.
@@ -133,7 +133,7 @@ func (k *committer) rememberDenial(ctx context.Context) {
 		return
 	}
 
-	k.sess.checksDeniedUntil.Store(time.Now().Add(checksDeniedFor).UnixNano())
+	k.conn.checksDeniedUntil.Store(time.Now().Add(checksDeniedFor).UnixNano())
 	k.warnOnce(ctx, weakerIsolation, Finding{
 		Text: "The role does not permit the patch and delete operations that validate reads",
 		Fix:  "Assign Cosmos DB Built-in Data Contributor for serializable isolation.",
@@ -142,7 +142,7 @@ func (k *committer) rememberDenial(ctx context.Context) {
 
 // warnOnce logs a finding once for each time that the container is read.
 func (k *committer) warnOnce(ctx context.Context, message string, f Finding) {
-	if _, logged := k.sess.warned.LoadOrStore(f.Text, true); !logged {
+	if _, logged := k.conn.warned.LoadOrStore(f.Text, true); !logged {
 		k.store.warn(ctx, message, f)
 	}
 }
@@ -179,7 +179,7 @@ func (k *committer) snapshot() *worker.Snapshot {
 		o := k.plan.operations[i]
 		read, ok := findRead(k.commit.Reads, o.ID)
 		switch {
-		case !ok, result.ETag == "", k.sess.layout.defaultLifetime() > 0:
+		case !ok, result.ETag == "", k.conn.layout.defaultLifetime() > 0:
 			continue
 		case o.Content != nil:
 			read.Content = valueOf[document](o.body).state()
@@ -200,7 +200,7 @@ func (k *committer) snapshot() *worker.Snapshot {
 }
 
 // stateOf returns a document as a handler reads it, or the zero State if it is absent.
-func (l layout) stateOf(found reading) worker.State {
+func (l layout) stateOf(found readResult) worker.State {
 	if found.document == nil {
 		return worker.State{}
 	}
@@ -215,7 +215,7 @@ func (l layout) stateOf(found reading) worker.State {
 	}
 
 	state.ExpiresAt = found.modifiedAt().Add(ttl)
-	if now := serviceTime(found.answer.date); !now.IsZero() { // convert to the local clock
+	if now := serviceTime(found.response.date); !now.IsZero() { // convert to the local clock
 		state.ExpiresAt = time.Now().Truncate(time.Second).Add(state.ExpiresAt.Sub(now))
 	}
 	return state

@@ -46,7 +46,7 @@ func (d document) etag() string { return stringOf(d["_etag"]) }
 
 // modifiedAt returns when the service wrote the document last, in whole seconds.
 func (d document) modifiedAt() time.Time {
-	if ts := wholeNumberOf(d["_ts"]); ts > 0 {
+	if ts := integerOf(d["_ts"]); ts > 0 {
 		return time.Unix(ts, 0).UTC()
 	}
 	return time.Time{}
@@ -68,7 +68,7 @@ func (d document) record(now time.Time) worker.Record {
 		Program:        stringOf(req["program"]),
 		ProgramVersion: stringOf(req["programVersion"]),
 		Fingerprint:    fingerprintOf(req["hash"], parametersOf(req)),
-		SequenceNumber: wholeNumberOf(req["sequenceNumber"]),
+		SequenceNumber: integerOf(req["sequenceNumber"]),
 		EnqueuedAt:     timeOf(req["enqueuedAt"]),
 		CommittedAt:    timeOf(req["committedAt"]),
 		Stale:          stringOf(req[memberState]) == stateStale,
@@ -115,8 +115,8 @@ func fingerprintOf(hash, parameters json.RawMessage) *fingerprint.Fingerprint {
 	return &f
 }
 
-// wholeNumberOf decodes an integer from a JSON number or string.
-func wholeNumberOf(raw json.RawMessage) int64 {
+// integerOf decodes an integer from a JSON number or string.
+func integerOf(raw json.RawMessage) int64 {
 	text := stringOf(raw)
 	if text == "" {
 		text = string(raw)

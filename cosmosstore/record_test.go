@@ -50,7 +50,7 @@ func FuzzParseRecord(f *testing.F) {
 	f.Add([]byte(`{"id":"1","type":"id","_ts":1}`))
 	f.Add([]byte(`[]`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		d := readingOf(result{class: done}, "1", body)
+		d := readResultOf(result{class: done}, "1", body)
 		if d.class != done {
 			return
 		}
@@ -83,7 +83,7 @@ func FuzzEncode(f *testing.F) {
 			return
 		}
 
-		d := readingOf(result{class: done}, id, p.operations[0].body)
+		d := readResultOf(result{class: done}, id, p.operations[0].body)
 		require.Equal(t, done, d.class)
 		r := d.record(time.Time{})
 		require.Equal(t, c.Key.String(), r.Key)

@@ -13,15 +13,15 @@ import (
 	azruntime "github.com/Azure/azure-sdk-for-go/sdk/azcore/runtime"
 )
 
-// final is an error that azcore does not retry.
-type final struct{ error }
+// nonRetriableError is an error that azcore does not retry.
+type nonRetriableError struct{ error }
 
 // NonRetriable marks the error for azcore.
-func (final) NonRetriable()   {}
-func (f final) Unwrap() error { return f.error }
+func (nonRetriableError) NonRetriable()   {}
+func (f nonRetriableError) Unwrap() error { return f.error }
 
-// errSeveralRegions blocks a write to an account with multi-region writes.
-var errSeveralRegions = errors.New(
+// errMultiRegionWrites blocks a write to an account with multi-region writes.
+var errMultiRegionWrites = errors.New(
 	"the account takes writes in several regions, where both of two creates of one id succeed")
 
 // requestPolicy sits between azcosmos and the network, and sees every HTTP request. It bounds the
@@ -31,9 +31,9 @@ var errSeveralRegions = errors.New(
 // document. The store wants to know of each try, so it repeats writes itself, see [Store.Commit].
 type requestPolicy struct {
 	timeout time.Duration
-	// severalRegions is true if the account reports multi-region writes. azcosmos reads the account
+	// multiRegionWrites is true if the account reports multi-region writes. azcosmos reads the account
 	// before the first operation, and again on an operation five minutes later.
-	severalRegions atomic.Bool
+	multiRegionWrites atomic.Bool
 	// partitionFailover is true if the account has per-partition automatic failover.
 	partitionFailover atomic.Bool
 }
@@ -51,22 +51,22 @@ func (p *requestPolicy) Do(req *policy.Request) (*http.Response, error) {
 	}
 
 	op, _ := ctx.Value(operationKey{}).(operation)
-	if op.writes() && p.severalRegions.Load() {
-		return nil, final{errSeveralRegions}
+	if op.writes() && p.multiRegionWrites.Load() {
+		return nil, nonRetriableError{errMultiRegionWrites}
 	}
 
 	resp, err := req.Next()
 	r := resultOf(opCreate, resp, err)
 	mayHaveHappened := op.writes() && (r.class == done || r.class == ambiguous || r.class == unexpected)
-	if c, ok := ctx.Value(callsKey{}).(*calls); ok {
-		c.n, c.charge, c.last = c.n+1, c.charge+r.answer.charge, r.answer
+	if c, ok := ctx.Value(statsKey{}).(*requestStats); ok {
+		c.count, c.charge, c.last = c.count+1, c.charge+r.response.charge, r.response
 		if mayHaveHappened && op != opProbe {
-			c.unknown++
+			c.unconfirmedWrites++
 		}
 	}
 
 	if err != nil && mayHaveHappened {
-		err = final{err}
+		err = nonRetriableError{err}
 	}
 
 	return resp, err
@@ -76,7 +76,7 @@ func (p *requestPolicy) Do(req *policy.Request) (*http.Response, error) {
 // cancellation from its context, but not the values, so the opening that it belongs to travels as
 // one, and ends the read. A reply without sense changes nothing.
 func (p *requestPolicy) readAccount(req *policy.Request) (*http.Response, error) {
-	opening, ok := req.Raw().Context().Value(openingKey{}).(context.Context)
+	opening, ok := req.Raw().Context().Value(connectKey{}).(context.Context)
 	if ok {
 		ctx, cancel := context.WithCancel(req.Raw().Context())
 		defer cancel()
@@ -87,46 +87,46 @@ func (p *requestPolicy) readAccount(req *policy.Request) (*http.Response, error)
 	resp, err := req.Next()
 	if err != nil {
 		if ok && opening.Err() != nil {
-			err = final{err}
+			err = nonRetriableError{err}
 		}
 		return resp, err
 	}
 
 	var account struct {
-		SeveralRegions    *bool `json:"enableMultipleWriteLocations"`
+		MultiRegionWrites *bool `json:"enableMultipleWriteLocations"`
 		PartitionFailover bool  `json:"enablePerPartitionFailoverBehavior"`
 	}
-	body, unread := azruntime.Payload(resp)
-	if unread == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(body, &account) == nil &&
-		account.SeveralRegions != nil {
-		p.severalRegions.Store(*account.SeveralRegions)
+	body, readErr := azruntime.Payload(resp)
+	if readErr == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(body, &account) == nil &&
+		account.MultiRegionWrites != nil {
+		p.multiRegionWrites.Store(*account.MultiRegionWrites)
 		p.partitionFailover.Store(account.PartitionFailover)
 	}
 
 	return resp, nil
 }
 
-// calls are the requests of one call of the store. They travel in the context, since azcosmos sends
+// requestStats are the requests of one call of the store. They travel in the context, since azcosmos sends
 // several for one operation: one after the other, so that nothing guards them.
-type calls struct {
-	n       int
-	charge  float64
-	unknown int    // writes that were sent and may have happened, whatever later ones got
-	last    answer // what the last request got
+type requestStats struct {
+	count             int
+	charge            float64
+	unconfirmedWrites int      // writes that were sent and may have happened, whatever later ones got
+	last              response // what the last request got
 }
 
-type callsKey struct{}
+type statsKey struct{}
 
-func counted(ctx context.Context) (context.Context, *calls) {
-	c := &calls{}
-	return context.WithValue(ctx, callsKey{}, c), c
+func withRequestStats(ctx context.Context) (context.Context, *requestStats) {
+	c := &requestStats{}
+	return context.WithValue(ctx, statsKey{}, c), c
 }
 
-type openingKey struct{}
+type connectKey struct{}
 
-// detached returns the context of an opening, which outlives the call that began it and is not
+// connectContext returns the context of an opening, which outlives the call that began it and is not
 // counted as the call's. The account reads that follow from it end with it.
-func detached(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(context.WithValue(context.WithoutCancel(ctx), callsKey{}, nil), connectTimeout)
-	return context.WithValue(ctx, openingKey{}, ctx), cancel
+func connectContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.WithValue(context.WithoutCancel(ctx), statsKey{}, nil), connectTimeout)
+	return context.WithValue(ctx, connectKey{}, ctx), cancel
 }

@@ -32,84 +32,84 @@ const (
 type failure int
 
 const (
-	answered       failure = iota
-	notSent                // no connection: the request cannot have had an effect
-	broken                 // the connection failed after the request may have been sent
-	timedOut               // the time was up, or the caller gave up
-	noToken                // the credential gave no token
-	severalRegions         // the store itself refused to send a write, see requestPolicy
+	noFailure         failure = iota
+	notSent                   // no connection: the request cannot have had an effect
+	connectionLost            // the connection failed after the request may have been sent
+	timedOut                  // the time was up, or the caller gave up
+	noToken                   // the credential gave no token
+	multiRegionWrites         // the store itself refused to send a write, see requestPolicy
 )
 
-// answer is the response to one operation, as plain values.
-type answer struct {
+// response is the response to one operation, as plain values.
+type response struct {
 	failure    failure
 	status     int
 	substatus  int
 	retryAfter time.Duration
-	activity   string
+	activityID string
 	charge     float64
-	// session is the response's session token, for consistent follow-up reads. date is the service
+	// sessionToken is the response's session token, for consistent follow-up reads. date is the service
 	// time.
-	session, date string
+	sessionToken, date string
 	// text describes the failure if there is no status.
 	text string
 	// explanation is the service's detail for a 401 or 403.
 	explanation explanation
 }
 
-// answerTo converts an azcosmos or transport error, and is the only place that inspects them. It
+// responseOfError converts an azcosmos or transport error, and is the only place that inspects them. It
 // never quotes a URL or body, because both contain message IDs.
-func answerTo(err error) answer {
+func responseOfError(err error) response {
 	if e, ok := errors.AsType[*tokenError](err); ok {
-		return answer{failure: noToken, text: "no token for the account: " + tokenerror.Text(e.error)}
+		return response{failure: noToken, text: "no token for the account: " + tokenerror.Text(e.error)}
 	}
 	if e, ok := errors.AsType[*azcore.ResponseError](err); ok {
 		if e.RawResponse == nil {
-			return answer{status: e.StatusCode}
+			return response{status: e.StatusCode}
 		}
-		return answerOf(e.RawResponse, nil)
+		return responseOf(e.RawResponse, nil)
 	}
 
 	switch {
-	case errors.Is(err, errSeveralRegions):
-		return answer{failure: severalRegions, text: err.Error()}
-	case unsent(err):
-		return answer{failure: notSent, text: "no connection to the account: " + plainText(err)}
+	case errors.Is(err, errMultiRegionWrites):
+		return response{failure: multiRegionWrites, text: err.Error()}
+	case neverSent(err):
+		return response{failure: notSent, text: "no connection to the account: " + transportErrorText(err)}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return answer{failure: timedOut, text: "no answer in time"}
+		return response{failure: timedOut, text: "no answer in time"}
 	}
 
-	return answer{failure: broken, text: "the connection to the account broke: " + plainText(err)}
+	return response{failure: connectionLost, text: "the connection to the account broke: " + transportErrorText(err)}
 }
 
-// answerOf converts the result of an azcosmos call.
-func answerOf(r *http.Response, err error) answer {
+// responseOf converts the result of an azcosmos call.
+func responseOf(r *http.Response, err error) response {
 	switch {
 	case err != nil:
-		return answerTo(err)
+		return responseOfError(err)
 	case r == nil:
-		return answer{failure: broken, text: "a call came back with neither a reply nor an error"}
+		return response{failure: connectionLost, text: "a call came back with neither a reply nor an error"}
 	}
 
-	a := answer{
-		status:     r.StatusCode,
-		substatus:  int(amount(r.Header, headerSubstatus)),
-		retryAfter: time.Duration(amount(r.Header, headerRetryAfter)) * time.Millisecond,
-		activity:   r.Header.Get(headerActivity),
-		charge:     amount(r.Header, headerCharge),
-		session:    r.Header.Get(headerSessionToken),
-		date:       r.Header.Get("Date"),
+	resp := response{
+		status:       r.StatusCode,
+		substatus:    int(numericHeader(r.Header, headerSubstatus)),
+		retryAfter:   time.Duration(numericHeader(r.Header, headerRetryAfter)) * time.Millisecond,
+		activityID:   r.Header.Get(headerActivity),
+		charge:       numericHeader(r.Header, headerCharge),
+		sessionToken: r.Header.Get(headerSessionToken),
+		date:         r.Header.Get("Date"),
 	}
 	if r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden {
-		a.explanation = explain(r)
+		resp.explanation = explain(r)
 	}
 
-	return a
+	return resp
 }
 
-// amount reads a header that holds a number of at least zero. Anything else counts as zero: one NaN
+// numericHeader reads a header that holds a number of at least zero. Anything else counts as zero: one NaN
 // would spoil every sum after it.
-func amount(h http.Header, name string) float64 {
+func numericHeader(h http.Header, name string) float64 {
 	text := strings.TrimSpace(h.Get(name))
 	if text == "" {
 		return 0 // as a rule, without the cost of an error
@@ -120,8 +120,8 @@ func amount(h http.Header, name string) float64 {
 	return 0
 }
 
-// unsent reports whether an error proves that no byte of the request was sent.
-func unsent(err error) bool {
+// neverSent reports whether an error proves that no byte of the request was sent.
+func neverSent(err error) bool {
 	connection, ok := errors.AsType[*net.OpError](err)
 	_, unknownHost := errors.AsType[*net.DNSError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
@@ -129,8 +129,8 @@ func unsent(err error) bool {
 	return ok && connection.Op == "dial" || unknownHost || untrusted || notTLS || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// plainText is the text of a transport error, without the URL that net/http puts in front.
-func plainText(err error) string {
+// transportErrorText is the text of a transport error, without the URL that net/http puts in front.
+func transportErrorText(err error) string {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}
@@ -141,24 +141,24 @@ func plainText(err error) string {
 }
 
 // String formats the response for errors and logs.
-func (a answer) String() string {
-	if a.failure != answered {
-		return a.text
+func (resp response) String() string {
+	if resp.failure != noFailure {
+		return resp.text
 	}
 
-	s := strconv.Itoa(a.status)
-	if a.substatus != 0 {
-		s += "/" + strconv.Itoa(a.substatus)
+	s := strconv.Itoa(resp.status)
+	if resp.substatus != 0 {
+		s += "/" + strconv.Itoa(resp.substatus)
 	}
-	if text := http.StatusText(a.status); text != "" {
+	if text := http.StatusText(resp.status); text != "" {
 		s += " " + text
 	}
-	if a.activity != "" {
-		s += ", activity " + a.activity
+	if resp.activityID != "" {
+		s += ", activity " + resp.activityID
 	}
 
-	if a.explanation.said != "" {
-		s += ", " + strconv.Quote(a.explanation.said)
+	if resp.explanation.excerpt != "" {
+		s += ", " + strconv.Quote(resp.explanation.excerpt)
 	}
 
 	return s

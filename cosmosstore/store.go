@@ -23,37 +23,37 @@ type Store struct {
 
 	openers sync.WaitGroup // goroutines that open or renew a session
 
-	// shortLived guards the warning that first documents expire too early, and connected the
+	// retentionWarning guards the warning that first documents expire too early, and connected the
 	// warning about the container's limitations.
-	shortLived, connected sync.Once
+	retentionWarning, containerWarning sync.Once
 
-	// doubted is the write probe, opCreate or opBatch, that must pass before the store is ready. It
+	// pendingProbe is the write probe, opCreate or opBatch, that must pass before the store is ready. It
 	// is set on a new store and nil after a healthy write. Reads are no substitute: they succeed
 	// with a read-only key, through a GET-only proxy and during a regional failover.
-	doubted atomic.Pointer[operation]
+	pendingProbe atomic.Pointer[operation]
 
 	mu sync.Mutex
 	// guarded by mu
-	current *session
-	opening *session // nil when none is being opened
+	current *connection
+	opening *connection // nil when none is being opened
 	closed  bool
-	// pausedUntil is the earliest time to retry a failed session refresh.
-	pausedUntil time.Time
+	// nextRefresh is the earliest time to retry a failed session refresh.
+	nextRefresh time.Time
 }
 
-// report logs an unexpected response, without its body. One message may cause several.
-func (s *Store) report(ctx context.Context, r result, documentID string) {
-	a := r.answer
+// logUnexpected logs an unexpected response, without its body. One message may cause several.
+func (s *Store) logUnexpected(ctx context.Context, r result, documentID string) {
+	resp := r.response
 	s.opts.Logger.LogAttrs(
 		ctx,
 		slog.LevelWarn,
 		"unexpected store response",
 		slog.String("operation", string(r.op)),
-		slog.Int("status", a.status),
-		slog.Int("substatus", a.substatus),
-		slog.String("activity_id", a.activity),
+		slog.Int("status", resp.status),
+		slog.Int("substatus", resp.substatus),
+		slog.String("activity_id", resp.activityID),
 		slog.String("document_id", documentID),
-		slog.String("cause", cmp.Or(a.text, a.explanation.said)),
+		slog.String("cause", cmp.Or(resp.text, resp.explanation.excerpt)),
 	)
 }
 
@@ -86,11 +86,11 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		o.Transport = s.http
 	}
 
-	o.Transport = replyBound{o.Transport}
+	o.Transport = limitedTransport{o.Transport}
 	s.opts = o
-	s.doubt(opCreate)
-	s.warn(ctx, forgotten, o.inboxRecordWarnings()...)
-	if _, err := s.session(ctx); incurable(err) {
+	s.requireProbe(opCreate)
+	s.warn(ctx, shortRetention, o.inboxRecordWarnings()...)
+	if _, err := s.connection(ctx); isPermanent(err) {
 		_ = s.Close() // nothing is open
 		return nil, err
 	}
@@ -102,28 +102,28 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 // and after a failed one, it also sends a write that is always rejected. It periodically rechecks
 // that the account and container are compatible.
 func (s *Store) Ready(ctx context.Context) error {
-	sess, err := s.session(ctx)
+	conn, err := s.connection(ctx)
 	if err != nil {
 		return err
 	}
-	if sess.unfit.Load() != nil || sess.old() {
-		if sess, err = s.renewed(ctx); err != nil {
+	if conn.incompatible.Load() != nil || conn.needsRefresh() {
+		if conn, err = s.reconnect(ctx); err != nil {
 			return err
 		}
 	}
 
-	if unfit := sess.unfit.Load(); unfit != nil {
-		return unfit // as long as the container is the same
+	if incompatible := conn.incompatible.Load(); incompatible != nil {
+		return incompatible // as long as the container is the same
 	}
-	if err := s.probe(ctx, sess); err != nil {
+	if err := s.probe(ctx, conn); err != nil {
 		return err
 	}
 	if err := s.checkRegions(ctx); err != nil {
 		return err
 	}
 
-	if op := s.doubted.Load(); op != nil {
-		return s.probeWrite(ctx, sess, *op)
+	if op := s.pendingProbe.Load(); op != nil {
+		return s.probeWrite(ctx, conn, *op)
 	}
 
 	return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/tracing"
 )
 
-// expected lists the routine statuses that do not count as failures.
-var expected = map[operation]int{
+// routineStatus lists the routine statuses that do not count as failures.
+var routineStatus = map[operation]int{
 	opCreate: http.StatusConflict,
 	opRead:   http.StatusNotFound,
 	opDelete: http.StatusNotFound,
@@ -47,7 +47,7 @@ func quietTracer(t tracing.Tracer) tracing.Tracer {
 						found := spanStatus.FindStringSubmatch(text)
 						if text = "no response"; found != nil {
 							status, _ := strconv.Atoi(found[1]) // three digits
-							if status == expected[op] {
+							if status == routineStatus[op] {
 								return
 							}
 							text = strings.TrimSpace(found[1] + " " + http.StatusText(status))

@@ -56,7 +56,7 @@ func (k *committer) resolveVersion(ctx context.Context) error {
 // or a later one.
 func (k *committer) reached(ctx context.Context, content []byte) (bool, error) {
 	v := *k.commit.Version
-	if content != nil || k.sess.layout.byID() {
+	if content != nil || k.conn.layout.byID() {
 		return storable.Reached(content, v)
 	}
 
@@ -80,7 +80,7 @@ func (k *committer) observe(ctx context.Context, id string) (worker.Read, error)
 		return worker.Read{}, err
 	}
 
-	read := worker.Read{ID: id, State: k.sess.layout.stateOf(found)}
+	read := worker.Read{ID: id, State: k.conn.layout.stateOf(found)}
 	k.ownReads = append(k.ownReads, read)
 	return read, nil
 }
@@ -93,13 +93,13 @@ func (k *committer) planTombstone() error {
 		return nil
 	}
 
-	l := k.sess.layout
+	l := k.conn.layout
 	id := tombstoneID(change.ID)
 	stored, _ := findRead(k.ownReads, id)
 
 	switch {
 	case change.Kind == worker.ChangeDelete && l.byID():
-		return misfit(fixRecreate, "a versioned delete needs a tombstone, which the partition key /id does not allow")
+		return incompatibility(fixRecreate, "a versioned delete needs a tombstone, which the partition key /id does not allow")
 	case change.Kind == worker.ChangeDelete:
 		tombstone := l.document(k.plan.partition, id, worker.Document{
 			Type:    typeTombstone,

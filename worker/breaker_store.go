@@ -15,34 +15,34 @@ func reportOf(r *progress) breaker.Report {
 	switch r.Cause {
 	case 0:
 		if r.holdsClaim() {
-			report.Answer = breaker.Wrote
+			report.Response = breaker.Wrote
 		}
 	case CauseCommitted:
-		report.Answer = breaker.Answered
+		report.Response = breaker.Responded
 		if r.Judgement == Created || r.Judgement == Own {
-			report.Answer = breaker.Wrote
+			report.Response = breaker.Wrote
 		}
 	case CauseConflict, CauseUnstorable, CauseStateMoved, CauseInProgress:
-		report.Answer = breaker.Answered
+		report.Response = breaker.Responded
 	case CauseUncertain:
 		// A conflict on one document ID is never a store outage, even if nothing else commits.
 		if r.refused && r.Reason != reason.ConflictUnread {
-			report.Answer, report.Err = breaker.Refused, refusedSoFar(r.Err)
+			report.Response, report.Err = breaker.Refused, rejectedWriteError(r.Err)
 		}
 	case CauseUnavailable:
-		report.Answer = breaker.Unavailable
+		report.Response = breaker.Unavailable
 	case CauseMisconfigured:
-		report.Answer = breaker.Misconfigured
+		report.Response = breaker.Misconfigured
 	}
 
 	return report
 }
 
-// blamed gives the cause that fits the side which is to blame for a write that failed.
-func (r *progress) blamed(on breaker.Blame) {
+// applyBlame gives the cause that fits the side which is to blame for a write that failed.
+func (r *progress) applyBlame(on breaker.Blame) {
 	switch {
 	case on == breaker.Store && r.Cause == CauseUncertain:
-		r.Cause, r.Reason, r.Err = CauseUnavailable, "", refusedSoFar(r.Err)
+		r.Cause, r.Reason, r.Err = CauseUnavailable, "", rejectedWriteError(r.Err)
 	case on == breaker.Message && r.Cause != CauseUncertain:
 		r.Cause = CauseUnstorable
 		r.Reason = reason.NeverStorable
@@ -51,8 +51,8 @@ func (r *progress) blamed(on breaker.Blame) {
 	}
 }
 
-// refusedSoFar explains, for logs and health, why a rejected write counts as a store failure.
-func refusedSoFar(err error) error {
+// rejectedWriteError explains, for logs and health, why a rejected write counts as a store failure.
+func rejectedWriteError(err error) error {
 	return fmt.Errorf(
 		"the store refuses the write of a message while it answers probes, and has taken no other since: %w",
 		err)
@@ -64,7 +64,7 @@ func (w *Worker) probe(ctx context.Context) breaker.Report {
 	defer cancel()
 	err := supervise.Do(pctx, nil, callGrace, w.storeReady)
 	if err == nil {
-		return breaker.Report{Answer: breaker.Answered}
+		return breaker.Report{Response: breaker.Responded}
 	}
 	var r progress
 	if r.failed(ctx, err); r.Cause != CauseMisconfigured {

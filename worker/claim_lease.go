@@ -87,7 +87,7 @@ func (l *lease) exclusively(
 
 // save writes the claim and its steps, which also renews it.
 func (l *lease) save(ctx context.Context) (Outcome, error) {
-	o, err := askStore(ctx, l.pipeline, func(ctx context.Context) (Outcome, error) {
+	o, err := callStore(ctx, l.pipeline, func(ctx context.Context) (Outcome, error) {
 		return l.exclusively(ctx, l.message, l.pipeline.store.Claim)
 	})
 	if err == nil && o.Claim == nil {

@@ -80,7 +80,7 @@ func NewCommitter(c Config, s Store) (*Committer, error) {
 
 	logs := newLogObserver(c.Logger, "")
 	committer := &Committer{config: c, pipeline: p, observers: []Observer{logs}}
-	if !absent(c.Observer) {
+	if !isNil(c.Observer) {
 		committer.observers = append(committer.observers, &containedObserver{observer: c.Observer, logs: logs})
 	}
 	p.dispatcher.changed = func(to string, err error) { committer.observe(destinationEvent(to, err)) }
@@ -119,7 +119,7 @@ func (c *Committer) observe(e Event) {
 // committed, and the caller should retry with the same key.
 func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Response, error) {
 	switch {
-	case absent(h):
+	case isNil(h):
 		return Response{}, errors.New("worker: Commit: handler is nil")
 	case identity.Blank(request.Caller):
 		return Response{}, errors.New("worker: Commit: Request.Caller is required to scope the key")

@@ -115,8 +115,8 @@ type RetryConfig struct {
 
 // delayFor returns the delay before redelivery after the handler failed in the given delivery. most
 // is the maximum delivery count.
-func (c RetryConfig) delayFor(delivery uint32, most int) time.Duration {
-	halves := max(most-int(max(delivery, 1)), 0)
+func (c RetryConfig) delayFor(delivery uint32, maxDeliveries int) time.Duration {
+	halves := max(maxDeliveries-int(max(delivery, 1)), 0)
 	wait := time.Duration(0)
 	if halves < 60 {
 		wait = c.Spread >> halves
@@ -212,10 +212,10 @@ func (c Config) Validate() error { return c.withDefaults().validate() }
 
 // validate returns all errors in c. Defaults must already be applied.
 func (c Config) validate() error {
-	var faults []error
+	var errs []error
 	check := func(ok bool, field, format string, args ...any) {
 		if !ok {
-			faults = append(faults, &FieldError{Field: field, Problem: fmt.Sprintf(format, args...)})
+			errs = append(errs, &FieldError{Field: field, Problem: fmt.Sprintf(format, args...)})
 		}
 	}
 
@@ -280,5 +280,5 @@ func (c Config) validate() error {
 		"watchdog not receiving is %v: it must not be shorter than the silence of %v",
 		c.Watchdog.NotReceiving, c.Watchdog.Silence)
 	c.Outbox.validate(check)
-	return errors.Join(append(faults, c.Admission.Validate())...)
+	return errors.Join(append(errs, c.Admission.Validate())...)
 }

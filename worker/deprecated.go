@@ -13,11 +13,11 @@ const (
 )
 
 // deprecatedCounters returns the counters that are also exported under a former name.
-func deprecatedCounters() []counted {
-	return []counted{{
-		name:  "orderworker.left",
-		unit:  "{message}",
-		text:  "Deprecated: use orderworker.not_settled",
-		kinds: []EventKind{EventNotSettled},
+func deprecatedCounters() []counterSpec {
+	return []counterSpec{{
+		name:        "orderworker.left",
+		unit:        "{message}",
+		description: "Deprecated: use orderworker.not_settled",
+		kinds:       []EventKind{EventNotSettled},
 	}}
 }

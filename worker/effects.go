@@ -42,10 +42,10 @@ func Apply(changes ...Change) Effects { return Effects{Changes: changes} }
 // Ignore completes a message without storing anything, so a repeat runs the handler again. The
 // message is counted under the code word, which follows the rules of [Reject] and defaults to
 // "Ignored".
-func Ignore(word string) Effects { return Effects{ignored: wordOf(word, ignoredWord)} }
+func Ignore(code string) Effects { return Effects{ignored: sanitizeCode(code, defaultIgnoreCode)} }
 
-// ignoredWord is the default code of [Ignore].
-const ignoredWord = "Ignored"
+// defaultIgnoreCode is the default code of [Ignore].
+const defaultIgnoreCode = "Ignored"
 
 // Ignored returns the code that was passed to [Ignore], or "".
 func (e Effects) Ignored() string { return e.ignored }

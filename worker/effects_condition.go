@@ -48,7 +48,7 @@ type binding struct{ err error }
 // inserted document exists. Codes are as for [Reject].
 func (c Change) OrReject(code string) Change {
 	c.otherwise = CauseRejected
-	c.otherwiseCode = wordOf(code, reason.ConditionFailed)
+	c.otherwiseCode = sanitizeCode(code, reason.ConditionFailed)
 	return c
 }
 
@@ -56,7 +56,7 @@ func (c Change) OrReject(code string) Change {
 // inserted document exists.
 func (c Change) OrIgnore(code string) Change {
 	c.otherwise = CauseIgnored
-	c.otherwiseCode = wordOf(code, reason.ConditionFailed)
+	c.otherwiseCode = sanitizeCode(code, reason.ConditionFailed)
 	return c
 }
 

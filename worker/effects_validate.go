@@ -87,7 +87,7 @@ func checkChange(c Change, withoutRecord bool) error {
 		switch {
 		case c.Kind == ChangeInsert && c.ETag != "":
 			return errors.New("has an ETag, which a new document cannot match. Use Replace")
-		case !object(c.Content):
+		case !looksLikeObject(c.Content):
 			return errors.New("has Content that is not one JSON object")
 		case c.Kind == ChangeReplace && c.ETag == "":
 			return errors.New(
@@ -276,7 +276,7 @@ func CheckDocuments(documents []Document) error {
 				clip(d.Name, maxReason))
 		case d.Type == "":
 			return fmt.Errorf("document %d without a type", i+1)
-		case !object(d.Content):
+		case !looksLikeObject(d.Content):
 			return fmt.Errorf("document %d (%s) with content that is not one JSON object", i+1, clip(d.Type, maxReason))
 		case d.TTL < 0 || d.TTL%time.Second != 0:
 			return fmt.Errorf("document %d (%s) with the time to live %v, which is not a number of whole seconds",
@@ -289,8 +289,8 @@ func CheckDocuments(documents []Document) error {
 	return nil
 }
 
-// object reports whether a content looks like one JSON object, from its first and last characters.
-func object(content []byte) bool {
+// looksLikeObject reports whether a content looks like one JSON object, from its first and last characters.
+func looksLikeObject(content []byte) bool {
 	c := bytes.Trim(content, " \t\r\n")
 	return len(c) >= 2 && c[0] == '{' && c[len(c)-1] == '}'
 }

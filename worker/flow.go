@@ -50,8 +50,8 @@ func (c *credits) nudge() {
 	}
 }
 
-// roomBeside returns how many more messages may be received while used credits are taken.
-func (w *Worker) roomBeside(used int) int {
+// freeCredits returns how many more messages may be received while used credits are taken.
+func (w *Worker) freeCredits(used int) int {
 	if w.parkedFull() {
 		return 0
 	}
@@ -101,22 +101,22 @@ func (w *Worker) hungChanged(all bool) {
 		"nothing is received. Restart the worker, and fix the handler: it must return when its context ends")
 }
 
-// inProcess counts the deliveries in flight by sequence number, including those that are waiting or
+// inFlight counts the deliveries in flight by sequence number, including those that are waiting or
 // being settled. It is safe for concurrent use, even under the circuit breaker's lock.
-type inProcess struct {
+type inFlight struct {
 	mu         sync.Mutex
 	all        int
 	deliveries map[int64]int
 }
 
-func (p *inProcess) enter(sequence int64) {
+func (p *inFlight) enter(sequence int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.all++
 	p.deliveries[sequence]++
 }
 
-func (p *inProcess) leave(sequence int64) {
+func (p *inFlight) leave(sequence int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.all--
@@ -125,13 +125,13 @@ func (p *inProcess) leave(sequence int64) {
 	}
 }
 
-func (p *inProcess) has(sequence int64) bool {
+func (p *inFlight) has(sequence int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.deliveries[sequence] > 0
 }
 
-func (p *inProcess) count() int {
+func (p *inFlight) count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.all

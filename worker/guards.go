@@ -70,7 +70,7 @@ func (g guarded) store(ctx context.Context, r *progress, s step) {
 	}
 
 	on := g.breaker.Report(p, reportOf(r))
-	r.blamed(on)
+	r.applyBlame(on)
 }
 
 // permit waits for the circuit breaker without a slot. If the message can safely be abandoned, it

@@ -49,28 +49,28 @@ func (e *RejectError) Unwrap() error { return e.Err }
 // that alerts and filters match, such as UnknownCustomer. Only its first 64 ASCII letters and
 // digits are kept, and it defaults to [reason.Rejected]. The error's text becomes the description,
 // so it should help an operator and must not contain the body. Reject returns nil if err is nil.
-func Reject(word string, err error) error {
+func Reject(code string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &RejectError{Reason: wordOf(word, reason.Rejected), Err: err}
+	return &RejectError{Reason: sanitizeCode(code, reason.Rejected), Err: err}
 }
 
-// maxRejectWord is the maximum length of a handler's reason code.
-const maxRejectWord = 64
+// maxCodeLength is the maximum length of a handler's reason code.
+const maxCodeLength = 64
 
-// wordOf sanitises a handler's reason code, returning fallback if nothing is left.
-func wordOf(s, fallback string) string {
-	var word []byte
-	for i := 0; i < len(s) && len(word) < maxRejectWord; i++ {
+// sanitizeCode sanitises a handler's reason code, returning fallback if nothing is left.
+func sanitizeCode(s, fallback string) string {
+	var code []byte
+	for i := 0; i < len(s) && len(code) < maxCodeLength; i++ {
 		if c := s[i]; 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' {
-			word = append(word, c)
+			code = append(code, c)
 		}
 	}
-	if len(word) == 0 {
+	if len(code) == 0 {
 		return fallback
 	}
-	return string(word)
+	return string(code)
 }
 
 // errorText returns the text of an error that may be nil.

@@ -22,7 +22,7 @@ func (w *wrapped) Handle(ctx context.Context, m Message) (Effects, error) {
 func (w *wrapped) Unwrap() Handler { return w.inner }
 
 func (w *wrapped) Validate() error {
-	if absent(w.inner) || absent(w.outer) {
+	if isNil(w.inner) || isNil(w.outer) {
 		return errors.New("worker: Wrap: handler is nil")
 	}
 	return nil

@@ -59,13 +59,13 @@ type conditions struct {
 
 	mu       sync.Mutex
 	problems map[string]Problem
-	told     map[string]bool // parts whose incident has had its event
+	reported map[string]bool // parts whose incident has had its event
 }
 
 // newConditions starts with the store and broker not ready. Neither is an incident until it fails.
 func newConditions(observe func(Event)) *conditions {
 	now := time.Now()
-	return &conditions{observe: observe, told: map[string]bool{}, problems: map[string]Problem{
+	return &conditions{observe: observe, reported: map[string]bool{}, problems: map[string]Problem{
 		partStore:  {Part: partStore, Detail: "the store has not answered yet", Since: now},
 		partBroker: {Part: partBroker, Detail: "the broker has not answered yet", Since: now},
 	}}
@@ -80,8 +80,8 @@ func (c *conditions) set(part, detail string) {
 		p.Since = old.Since
 	}
 	c.problems[part] = p
-	fresh := !c.told[part]
-	c.told[part] = true
+	fresh := !c.reported[part]
+	c.reported[part] = true
 	c.mu.Unlock()
 	if fresh && part != partStopping {
 		c.observe(Event{Kind: EventNotReady, Reason: part, Detail: detail})
@@ -98,16 +98,16 @@ func (c *conditions) clear(part string) {
 		return
 	}
 
-	told := c.told[part]
+	reported := c.reported[part]
 	delete(c.problems, part)
-	delete(c.told, part)
+	delete(c.reported, part)
 	rest := slices.Sorted(maps.Keys(c.problems))
 	if !slices.Contains(rest, partStore) && !slices.Contains(rest, partBroker) {
 		c.started.Store(true)
 	}
 	c.mu.Unlock()
 
-	if !told && len(rest) > 0 {
+	if !reported && len(rest) > 0 {
 		return
 	}
 
@@ -136,7 +136,7 @@ func (w *Worker) Health() Health {
 	problems := w.conditions.list()
 	state, _ := w.breaker.Watch()
 	h := Health{Ready: len(problems) == 0, Problems: problems, Breaker: state.String(),
-		InFlight: w.inProcess.count(), Held: w.breaker.Waiting()}
+		InFlight: w.inFlight.count(), Held: w.breaker.Waiting()}
 	h.Started = w.conditions.started.Load()
 	h.Waiting, _ = w.waiting.Count()
 	if last := w.last.Load(); last != nil {
@@ -174,19 +174,19 @@ func writeHealth(rw http.ResponseWriter, status int, h Health) {
 	_ = json.NewEncoder(rw).Encode(h) // the prober has gone away, and there is nobody to tell
 }
 
-// noticed translates a receiver notice into events and health state.
-func (w *Worker) noticed(n receiver.Notice) {
+// handleNotice translates a receiver notice into events and health state.
+func (w *Worker) handleNotice(n receiver.Notice) {
 	switch n.Kind {
 	case receiver.Arrived:
 		w.last.Store(new(time.Now()))
-		w.logs.calm()
+		w.logs.endIncident()
 		w.conditions.clear(partBroker)
 		w.conditions.clear(partNotReceiving)
-	case receiver.Reached:
+	case receiver.Reachable:
 		w.conditions.clear(partBroker)
-	case receiver.Unreached:
+	case receiver.Unreachable:
 		w.conditions.set(partBroker, n.Detail)
-	case receiver.Deaf:
+	case receiver.Stalled:
 		// During a downstream outage other replicas hold their messages without a time limit.
 		if !slices.ContainsFunc(w.conditions.list(), func(p Problem) bool { return p.Part == partHandler }) {
 			w.conditions.set(partNotReceiving, n.Detail)
@@ -207,7 +207,7 @@ func (w *Worker) noticed(n receiver.Notice) {
 		)
 	case receiver.Unreadable:
 		w.observe(Event{Kind: EventReceiveUnreadable, Detail: n.Detail})
-	case receiver.ThinLine:
+	case receiver.LowBandwidth:
 		w.observe(Event{Kind: EventThinLine, Detail: n.Detail})
 	}
 }

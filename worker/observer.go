@@ -33,7 +33,7 @@ func (w *Worker) observe(e Event) {
 type containedObserver struct {
 	observer Observer
 	logs     *logObserver
-	told     sync.Once
+	reported sync.Once
 }
 
 // Observe implements [Observer]. It logs the first panic directly, because an event would call the
@@ -42,7 +42,7 @@ func (o *containedObserver) Observe(e Event) {
 	defer func() {
 		if v := recover(); v != nil {
 			err := &supervise.PanicError{Value: v, Trace: debug.Stack()}
-			o.told.Do(func() {
+			o.reported.Do(func() {
 				e.Detail = fmt.Sprintf(
 					"The observer of this program panicked when it was told of the event %s. The message does not suffer from it, and "+
 						"later panics of the observer are not logged. Fix the observer.",

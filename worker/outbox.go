@@ -121,7 +121,7 @@ func (p *Pipeline) toSend(ctx context.Context, r *progress) (*Unsent, error) {
 // pending reads a message's outbox. It returns nil if there is none.
 func (p *Pipeline) pending(ctx context.Context, r *progress) (*Unsent, error) {
 	partition, id := r.Commit.PartitionKey(), r.Commit.DocumentID
-	u, err := askStore(ctx, p, func(ctx context.Context) (Unsent, error) {
+	u, err := callStore(ctx, p, func(ctx context.Context) (Unsent, error) {
 		return p.outbox.Pending(ctx, partition, id)
 	})
 	switch {

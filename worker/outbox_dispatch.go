@@ -115,7 +115,7 @@ func groupByDestination(messages []Sending) ([]destinationGroup, error) {
 // send sends to all destinations of an outbox concurrently. On failure it returns the names of the
 // messages that were not accepted.
 func (d *dispatcher) send(ctx context.Context, pool *supervise.Pool, u Unsent) (left []string, err error) {
-	if absent(d.sender) {
+	if isNil(d.sender) {
 		return nil, errNoSender
 	}
 
@@ -296,11 +296,11 @@ func (u Unsent) digest() (sum [sha256.Size]byte) {
 
 // close closes the sender's connection.
 func (d *dispatcher) close() {
-	if absent(d.sender) {
+	if isNil(d.sender) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), senderCloseTime)
+	ctx, cancel := context.WithTimeout(context.Background(), senderCloseTimeout)
 	defer cancel()
 	_ = supervise.Do(ctx, nil, callGrace, d.sender.Close) // unsent messages stay in the outbox
 }

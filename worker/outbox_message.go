@@ -141,11 +141,11 @@ func (c OutboxConfig) encodeMessages(ctx context.Context, m Message, outgoing []
 func (o Outgoing) message(ctx context.Context, m Message, id string) *azservicebus.AMQPAnnotatedMessage {
 	properties := &azservicebus.AMQPAnnotatedMessageProperties{
 		MessageID:      id,
-		Subject:        textOrNil(o.Subject),
-		GroupID:        textOrNil(o.SessionID),
-		ReplyTo:        textOrNil(o.ReplyTo),
-		ReplyToGroupID: textOrNil(o.ReplyToSessionID),
-		ContentType:    textOrNil(o.ContentType),
+		Subject:        stringOrNil(o.Subject),
+		GroupID:        stringOrNil(o.SessionID),
+		ReplyTo:        stringOrNil(o.ReplyTo),
+		ReplyToGroupID: stringOrNil(o.ReplyToSessionID),
+		ContentType:    stringOrNil(o.ContentType),
 	}
 	if correlation := o.correlationID(m); correlation != "" {
 		properties.CorrelationID = m.AMQPID(correlation)
@@ -181,7 +181,7 @@ func (o Outgoing) correlationID(incoming Message) string {
 	return o.CorrelationID
 }
 
-func textOrNil(s string) *string {
+func stringOrNil(s string) *string {
 	if s == "" {
 		return nil
 	}

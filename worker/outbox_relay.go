@@ -39,7 +39,7 @@ func (w *Worker) relay(ctx context.Context) {
 // run sweeps until ctx ends. The interval is jittered to keep replicas apart.
 func (r outboxRelay) run(ctx context.Context) {
 	c := r.pipeline.messages
-	if r.pipeline.outbox == nil || absent(c.Sender) {
+	if r.pipeline.outbox == nil || isNil(c.Sender) {
 		return
 	}
 
@@ -158,7 +158,7 @@ func (p *Pipeline) Relay(ctx context.Context, u Unsent) (Unsent, error) {
 }
 
 func (p *Pipeline) takeUpAndSend(ctx context.Context, u Unsent) (Unsent, error) {
-	taken, err := askStore(ctx, p, func(ctx context.Context) (Unsent, error) { return p.outbox.TakeUp(ctx, u) })
+	taken, err := callStore(ctx, p, func(ctx context.Context) (Unsent, error) { return p.outbox.TakeUp(ctx, u) })
 	if err != nil {
 		return u, err
 	}

@@ -103,14 +103,14 @@ func (s *sdkSender) drop(c *senderConnection) {
 	}
 	s.current = nil
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), senderCloseTime)
+		ctx, cancel := context.WithTimeout(context.Background(), senderCloseTimeout)
 		defer cancel()
 		_ = c.client.Close(ctx) // the connection is already broken
 	}()
 }
 
-// senderCloseTime is the timeout for closing a connection or link.
-const senderCloseTime = 5 * time.Second
+// senderCloseTimeout is the timeout for closing a connection or link.
+const senderCloseTimeout = 5 * time.Second
 
 // Close implements [Sender].
 func (s *sdkSender) Close(ctx context.Context) error {
@@ -149,7 +149,7 @@ func (c *senderConnection) dropLink(name string) {
 	}
 	delete(c.byName, name)
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), senderCloseTime)
+		ctx, cancel := context.WithTimeout(context.Background(), senderCloseTimeout)
 		defer cancel()
 		_ = s.Close(ctx) // the link is usually detached already
 	}()

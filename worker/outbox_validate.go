@@ -51,7 +51,7 @@ func (c OutboxConfig) checkMessages(messages []Outgoing, replay time.Duration, i
 		return nil
 	case len(messages) == 0:
 		return errors.New("a ReplayReply without Messages. Return the reply too")
-	case absent(c.Sender):
+	case isNil(c.Sender):
 		return undeclaredError(
 			"outgoing messages, but this program has no destinations. Set Config.Outbox or WORKER_DESTINATIONS")
 	case replay < 0 || replay%time.Second != 0:

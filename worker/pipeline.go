@@ -4,21 +4,14 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"github.com/orderworker/orderworker/worker/admission"
-	"github.com/orderworker/orderworker/worker/fingerprint"
-	"github.com/orderworker/orderworker/worker/identity"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
-	"github.com/orderworker/orderworker/worker/reason"
 )
-
-// maxDifferences bounds the paths that a conflict names.
-const maxDifferences = 20
 
 // maxRunsPerPass bounds the reruns that happen without a backoff.
 const maxRunsPerPass = 3
@@ -56,7 +49,7 @@ func NewPipeline(c Config, s Store, h Handler) (*Pipeline, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	if absent(s) || absent(h) {
+	if isNil(s) || isNil(h) {
 		return nil, errors.New("worker: a store and a handler are needed")
 	}
 	if err := validateHandler(h); err != nil {
@@ -156,63 +149,8 @@ func (p *Pipeline) pass(ctx context.Context, r *progress, g guards) {
 	}
 }
 
-// Preview admits a message and compares it with the stored record, without calling the handler or
-// writing. If there is no record, the result has neither a Cause nor a Judgement.
-func (p *Pipeline) Preview(ctx context.Context, m *azservicebus.ReceivedMessage) Result {
-	return p.preview(ctx, m).Result
-}
-
-func (p *Pipeline) preview(ctx context.Context, m *azservicebus.ReceivedMessage) *progress {
-	r := p.admitVerified(ctx, m)
-	if r.decided() {
-		return r
-	}
-
-	record, err := p.findRecord(ctx, r)
-	if errors.Is(err, ErrNotFound) {
-		return r
-	}
-
-	// Only a commit shows whether an ordinary document is in the way or is the message's target.
-	blocked := m.DeadLetterReason != nil && *m.DeadLetterReason == reason.StoredHashMissing
-	if err == nil && record.ordinary() && p.sharesPartitions && !blocked {
-		return r
-	}
-
-	var u *Unsent
-	if err == nil {
-		r.Outcome = Outcome{Existing: &record}
-		r.Commit.Attempt = "" // a preview has written nothing
-		p.judge(r)
-		u, err = p.toSend(ctx, r)
-	}
-	if err != nil {
-		r.failed(ctx, err)
-	}
-
-	r.Unsent = u != nil && !u.Replayed
-	return r
-}
-
-// Lookup returns a message's key and the record stored under it, even if the body is invalid. The
-// error is a [*reason.Refusal] if the message has no key, [ErrNotFound], or a store error.
-func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) (identity.Key, Record, error) {
-	key, partition, refusal := p.manifest.admitter().Key(m)
-	if refusal != nil {
-		return identity.Key{}, Record{}, refusal
-	}
-	record, err := p.find(ctx, partition, key.DocumentID())
-	return key, record, err
-}
-
-// find asks the store for a record.
-func (p *Pipeline) find(ctx context.Context, partition, documentID string) (Record, error) {
-	return askStore(ctx, p,
-		func(ctx context.Context) (Record, error) { return p.store.Find(ctx, partition, documentID) })
-}
-
-// askStore makes one store call, bounded by the store timeout.
-func askStore[T any](ctx context.Context, p *Pipeline, call func(context.Context) (T, error)) (T, error) {
+// callStore makes one store call, bounded by the store timeout.
+func callStore[T any](ctx context.Context, p *Pipeline, call func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.storeTimeout)
 	defer cancel()
 	return supervise.Call(ctx, p.pool, callGrace, call, nil)
@@ -243,129 +181,4 @@ func (p *Pipeline) admit(m *azservicebus.ReceivedMessage) *progress {
 	path, _ := inspect(p.handler, message)
 	r.setRoute(path)
 	return r
-}
-
-// lookFirst spares a repeated message its handler run. The commit decides in any case.
-func (p *Pipeline) lookFirst(ctx context.Context, r *progress) {
-	record, err := p.findRecord(ctx, r)
-
-	// The commit finds a record that this read missed, unless it is in an earlier location.
-	if err != nil && !errors.Is(err, ErrNotFound) && (isOutage(err) || len(r.earlier) > 0) {
-		r.failed(ctx, err)
-		return
-	}
-
-	if err == nil {
-		p.judgeFound(r, record)
-	}
-
-	// While a record blocks the message, each retry looks again: a commit that has no separate
-	// inbox record would not collide with a claim.
-	if !r.decided() {
-		r.stage = stageReady
-	}
-}
-
-// lookAfter replaces the result of a run that committed nothing if the message has a record.
-func (p *Pipeline) lookAfter(ctx context.Context, r *progress) {
-	record, err := p.find(ctx, r.Commit.Partition, r.Commit.DocumentID)
-	switch {
-	case err == nil:
-		p.judgeFound(r, record)
-	case !errors.Is(err, ErrNotFound):
-		r.failed(ctx, err)
-	}
-}
-
-// judgeFound judges the message by a record that a lookup returned, if that settles anything.
-func (p *Pipeline) judgeFound(r *progress, record Record) {
-	takeOver := record.Claim != nil && record.Claim.Over && p.claims.Lease > 0
-	if takeOver || record.ordinary() {
-		return
-	}
-
-	r.Outcome = Outcome{Existing: &record}
-	p.judge(r)
-}
-
-// judge sets the result from the store's outcome.
-func (p *Pipeline) judge(r *progress) {
-	r.Err = nil
-	r.RetryAfter = 0
-	r.ArrivedHash = ""
-
-	arrived := r.Commit
-	if e := r.Outcome.Existing; e != nil {
-		arrived.Route = comparableRoute(r.Message, r.Commit.Route, e.Route)
-	}
-
-	r.Judgement = Judge(arrived, r.Outcome, func(parameters fingerprint.Parameters) (fingerprint.Fingerprint, error) {
-		f, err := p.admitter.Rehash(r.Message, parameters)
-		r.ArrivedHash = f.Hash
-		return f, err
-	})
-	if r.Judgement == Duplicate && p.manifest.foreign(r.Outcome.Existing) {
-		r.rejectForeign()
-		return
-	}
-	if r.Judgement.Committed() {
-		r.Cause = CauseCommitted
-		r.Reason = ""
-		r.Detail = ""
-		if e := r.Outcome.Existing; e != nil {
-			r.Detail = foreign(r.Commit, *e)
-		}
-		return
-	}
-
-	if e := r.Outcome.Existing; r.Judgement == Conflict && e != nil {
-		r.Differences = p.differences(r.Message, *e)
-	}
-
-	r.decide(CauseConflict, reasonOf(r.Judgement), describe(r.Result))
-	switch r.Judgement {
-	case Conflict:
-		e := r.Outcome.Existing
-		if source := routeMismatch(arrived.Route, e.Route); source != "" && r.ArrivedHash == e.Fingerprint.Hash {
-			r.Detail = fmt.Sprintf(
-				"The key %s was used for a message of type %+q, and this one has type %+q (%s) with the same body. "+
-					"Nothing was changed. Send it under a new key, or discard it.",
-				r.Commit.Key, e.Route[source], arrived.Route[source], source)
-		}
-	case InProgress:
-		r.Cause = CauseInProgress
-	case ClaimExpired, UnknownRecord:
-		r.Cause = CauseUncertain
-	case 0:
-		r.Cause = CauseUncertain
-		r.Detail = "The store reported neither a successful create nor a conflicting record."
-	}
-}
-
-// foreign returns a warning if another program committed the message. That is correct only if this
-// program has replaced it.
-func foreign(c Commit, existing Record) string {
-	if existing.Program == "" || c.Program == "" || existing.Program == c.Program {
-		return ""
-	}
-	return fmt.Sprintf(
-		"The program %s has processed this message, and %s makes nothing of it. Where both are at work, give each a queue of its own, or "+
-			"for a copy of its messages a name of its own (WORKER_CONSUMER).",
-		existing.Program,
-		c.Program,
-	)
-}
-
-// differences returns the paths at which a message differs from a record. It returns nil if the
-// stored content does not match its own hash, because it was edited or the handler transformed it.
-func (p *Pipeline) differences(m Message, e Record) []fingerprint.Difference {
-	parameters := e.Fingerprint.Parameters
-	arrived, err := p.admitter.Content(m, parameters)
-	if err != nil {
-		return nil
-	}
-	if stored, err := fingerprint.Compute(e.Content, parameters); err != nil || stored.Hash != e.Fingerprint.Hash {
-		return nil
-	}
-	return fingerprint.Compare(e.Content, arrived, parameters, maxDifferences)
 }

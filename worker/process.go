@@ -75,7 +75,7 @@ func (w *Worker) finish(ctx context.Context, v verdict) settlement {
 	}
 
 	w.reschedule(d, v.action, s)
-	w.inProcess.leave(d.sequence)
+	w.inFlight.leave(d.sequence)
 	w.credits.nudge()
 	return s
 }

@@ -9,7 +9,7 @@ import (
 
 func (w *Worker) emitReceived(d *delivery) {
 	e := w.event(EventReceived, d, &progress{})
-	e.InFlight = w.inProcess.count()
+	e.InFlight = w.inFlight.count()
 	if t := d.message.EnqueuedTime; t != nil {
 		e.Lag = max(-receiver.WallUntil(*t, d.received), 0)
 	}
@@ -105,6 +105,6 @@ func (w *Worker) emitSettlement(d *delivery, r *progress, a action, s settlement
 	}
 
 	e := w.event(EventFinished, d, r)
-	e.Duration, e.InFlight = time.Since(d.received), w.inProcess.count()
+	e.Duration, e.InFlight = time.Since(d.received), w.inFlight.count()
 	w.observe(e)
 }

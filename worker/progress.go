@@ -73,14 +73,14 @@ func (r *progress) spend(c cost) {
 	r.Charge += c.charge
 }
 
-// ofHandler reports whether the handler failed in a way that a dependency may have caused.
-func (r *progress) ofHandler() bool {
+// mayBeDownstream reports whether the handler failed in a way that a dependency may have caused.
+func (r *progress) mayBeDownstream() bool {
 	return r.Cause == CauseHandlerError || r.Cause == CauseHandlerTimeout
 }
 
 // handlerRetries reports whether the handler failed and would normally run again.
 func (r *progress) handlerRetries() bool {
-	return r.ofHandler() || r.Cause == CauseHandlerPanic || r.Cause == CauseRetryLater ||
+	return r.mayBeDownstream() || r.Cause == CauseHandlerPanic || r.Cause == CauseRetryLater ||
 		r.Cause == CauseHandlerOutage
 }
 

@@ -15,7 +15,7 @@ import (
 func (r *progress) handlerFailed(ctx context.Context, err error) {
 	r.Err = err
 	if e, ok := errors.AsType[*RejectError](err); ok {
-		r.decide(CauseRejected, wordOf(e.Reason, reason.Rejected), errorText(e.Err))
+		r.decide(CauseRejected, sanitizeCode(e.Reason, reason.Rejected), errorText(e.Err))
 		return
 	}
 	if e, ok := errors.AsType[*unresolvedError](err); ok {

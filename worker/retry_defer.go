@@ -265,7 +265,7 @@ func (f *deferrals) fetch(
 		return nil, err
 	}
 
-	l.Worked()
+	l.Succeeded()
 	return <-result, err
 }
 

@@ -47,11 +47,11 @@ func (w *Worker) recordFailure(d *delivery, r *progress) {
 
 	stated, isStated := errors.AsType[*DependencyError](r.Err)
 	switch {
-	case !r.ofHandler() && r.Cause != CauseHandlerOutage:
+	case !r.mayBeDownstream() && r.Cause != CauseHandlerOutage:
 		n.Dependency = ""
 		n.Blame = ""
 	case isStated:
-		n.Dependency = cmp.Or(clip(stated.Dependency, maxRejectWord), "unnamed")
+		n.Dependency = cmp.Or(clip(stated.Dependency, maxCodeLength), "unnamed")
 		n.Blame = waitlist.Outage
 	case n.Dependency != "", n.Blame == "":
 		// Commits during another kind of failure are no evidence about this one.

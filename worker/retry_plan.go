@@ -45,7 +45,7 @@ func (w *Worker) plan(d *delivery, r *progress, try int) (action, time.Duration)
 
 	// A new process tries the store with the head of the queue. Staying locked a little longer
 	// lets another message pay for the next restart.
-	if a == abandon && f.stopping && w.worn(f.deliveries) && (f.cause == CauseUnavailable || f.cause == CauseStopped) {
+	if a == abandon && f.stopping && w.lowOnDeliveries(f.deliveries) && (f.cause == CauseUnavailable || f.cause == CauseStopped) {
 		a = leave
 	}
 
@@ -53,8 +53,8 @@ func (w *Worker) plan(d *delivery, r *progress, try int) (action, time.Duration)
 	return a, wait
 }
 
-// worn reports whether a message has spent so many deliveries that restarts endanger it.
-func (w *Worker) worn(deliveries uint32) bool {
+// lowOnDeliveries reports whether a message has spent so many deliveries that restarts endanger it.
+func (w *Worker) lowOnDeliveries(deliveries uint32) bool {
 	return deliveries > 2 && 2*int(deliveries) >= w.config.MaxDeliveryCount
 }
 
@@ -62,7 +62,7 @@ func (w *Worker) worn(deliveries uint32) bool {
 // probe. Otherwise the only waiting message would probe after every restart, and pay for each.
 func (w *Worker) probeRest(delivery uint32) time.Duration {
 	spent := max(delivery, 1) - 1
-	if !w.worn(spent) {
+	if !w.lowOnDeliveries(spent) {
 		return 0
 	}
 	return w.config.Retry.delayFor(spent, w.config.MaxDeliveryCount)
@@ -87,7 +87,7 @@ func (w *Worker) factsOf(d *delivery, r *progress, try int) (facts, time.Duratio
 
 	var wait time.Duration
 	switch {
-	case r.Cause == CauseHandlerOutage, r.ofHandler() && d.note.Blame == waitlist.Outage:
+	case r.Cause == CauseHandlerOutage, r.mayBeDownstream() && d.note.Blame == waitlist.Outage:
 		f.cause = CauseHandlerOutage
 		wait = c.HoldFor
 	case r.Cause == CauseStateMoved:

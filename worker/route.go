@@ -60,29 +60,29 @@ func (r *Router) choose(m Message) (routeChoice, Handler) {
 
 // Validate reports all configuration errors, including those of nested handlers.
 func (r *Router) Validate() error {
-	var faults []error
+	var errs []error
 	if r.by == nil {
-		faults = append(faults, errors.New("worker: Route needs a source of the type, such as BySubject"))
+		errs = append(errs, errors.New("worker: Route needs a source of the type, such as BySubject"))
 	}
 	if len(r.handlers) == 0 {
-		faults = append(faults, errors.New("worker: Route needs at least one handler"))
+		errs = append(errs, errors.New("worker: Route needs at least one handler"))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(r.handlers)) {
-		if name == "" || absent(r.handlers[name]) {
-			faults = append(faults,
+		if name == "" || isNil(r.handlers[name]) {
+			errs = append(errs,
 				fmt.Errorf("worker: Route has the type %+q and the handler %v. Give both", name, r.handlers[name]))
 		} else if err := validateHandler(r.handlers[name]); err != nil {
-			faults = append(faults, fmt.Errorf("route %+q: %w", name, err))
+			errs = append(errs, fmt.Errorf("route %+q: %w", name, err))
 		}
 	}
 
 	if r.unknown != RejectUnknown && r.unknown != IgnoreUnknown {
-		faults = append(faults,
+		errs = append(errs,
 			errors.New("worker: Route needs a choice for unknown types: RejectUnknown or IgnoreUnknown"))
 	}
 
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // Handle implements [Handler].

@@ -23,8 +23,8 @@ const (
 	// completions. maxAheadBytes bounds a batch by the size of the previous message.
 	maxAhead      = 32
 	maxAheadBytes = 1 << 20
-	// maxPatience bounds how much longer a long session waits for more messages than a new one.
-	maxPatience = 4
+	// maxWaitFactor bounds how much longer a long session waits for more messages than a new one.
+	maxWaitFactor = 4
 	// aheadWindow is how long a receive call waits to fill its batch after the first message.
 	aheadWindow = 10 * time.Millisecond
 	// maxNotedBody is the body size above which a full note might exceed the message size limit.
@@ -89,15 +89,15 @@ func (s *session) close() {
 
 // run processes messages until the session is empty, has had its turn, or meets a failure.
 func (s *session) run(ctx, work context.Context) {
-	ctx, end := s.w.whileClosed(ctx)
+	ctx, end := s.w.untilBreakerOpens(ctx)
 	defer end()
 
 	turnEnds := time.Now().Add(sessionTurn)
 	var pace sessionPace
 	for {
-		n, patience := pace.next(s.w.config.SessionIdle, s.w.idleAccepts.Load() == 0)
+		n, timeout := pace.next(s.w.config.SessionIdle, s.w.idleAccepts.Load() == 0)
 		asked := time.Now()
-		s.buffer = s.receive(ctx, n, patience)
+		s.buffer = s.receive(ctx, n, timeout)
 		filled := len(s.buffer) == n
 		if filled {
 			pace.received(s.buffer, time.Since(asked), s.w.spare(s.buffer[n-1]))
@@ -128,12 +128,12 @@ type sessionPace struct {
 
 // next returns the size and timeout of the next receive call. A session has no end marker, so if
 // other sessions may be waiting, a silence of a few round trips counts as its end.
-func (p *sessionPace) next(idle time.Duration, contended bool) (n int, patience time.Duration) {
+func (p *sessionPace) next(idle time.Duration, contended bool) (n int, timeout time.Duration) {
 	switch {
 	case p.messages == 0:
 		return 1, idle
 	case contended:
-		return p.batch, min(p.prompt()*time.Duration(min(p.messages, maxPatience)), idle)
+		return p.batch, min(p.prompt()*time.Duration(min(p.messages, maxWaitFactor)), idle)
 	case p.streaming:
 		return p.batch, idle
 	}
@@ -160,13 +160,13 @@ func (p *sessionPace) received(batch []*azservicebus.ReceivedMessage, took time.
 }
 
 // receive returns up to n messages, or none if the session is idle or lost.
-func (s *session) receive(ctx context.Context, n int, patience time.Duration) []*azservicebus.ReceivedMessage {
+func (s *session) receive(ctx context.Context, n int, timeout time.Duration) []*azservicebus.ReceivedMessage {
 	w := s.w
 	if !s.lock.covers(w.config.LockDuration) && !s.renew(ctx) || ctx.Err() != nil {
 		return nil
 	}
 
-	idle, cancel := context.WithTimeout(ctx, min(patience, s.lock.left()/2))
+	idle, cancel := context.WithTimeout(ctx, min(timeout, s.lock.left()/2))
 	defer cancel()
 
 	receive := func(ctx context.Context) ([]*azservicebus.ReceivedMessage, error) {
@@ -177,7 +177,7 @@ func (s *session) receive(ctx context.Context, n int, patience time.Duration) []
 
 	switch receiver.FaultOf(err) {
 	case brokerfault.Panic:
-		w.noticed(receiver.Notice{
+		w.handleNotice(receiver.Notice{
 			Kind:   receiver.Panicked,
 			Reason: receiver.ReplacedPanic,
 			Detail: brokerfault.Panic.Advice(),
@@ -220,13 +220,13 @@ func (s *session) handle(ctx, work context.Context, m *azservicebus.ReceivedMess
 		return false
 	}
 
-	w.noticed(receiver.Notice{Kind: receiver.Arrived})
+	w.handleNotice(receiver.Notice{Kind: receiver.Arrived})
 	d := w.newDelivery(m, s.link)
 	d.lock = s.lock
 	d.session = s.link
 	d.mark = s.mark
 	d.credit = s.yield
-	w.inProcess.enter(d.sequence)
+	w.inFlight.enter(d.sequence)
 
 	removed := s.settle(work, w.process(work, d))
 
@@ -291,7 +291,7 @@ func (w *Worker) settleInSession(ctx context.Context, d *delivery, a action, not
 		note.properties[PropertyStopsSession] = "true"
 	}
 
-	switch receiver.FaultOf(w.settleOnce(ctx, d.session, d.message, a, note, min(w.settleTime(d), receiver.OneTry))) {
+	switch receiver.FaultOf(w.settleOnce(ctx, d.session, d.message, a, note, min(w.settleTime(d), receiver.AttemptTimeout))) {
 	case brokerfault.None:
 		return settleDone
 	case brokerfault.LockLost:

@@ -20,8 +20,8 @@ const (
 	firstWait = 5 * time.Second
 	// idleAccept is the time after which a pending accept shows that no session is waiting.
 	idleAccept = 500 * time.Millisecond
-	// sessionCloseTime bounds closing a session or its connection.
-	sessionCloseTime = 5 * time.Second
+	// sessionCloseTimeout bounds closing a session or its connection.
+	sessionCloseTimeout = 5 * time.Second
 )
 
 // A sessionConnection is an acceptor that stays open until its loop and all its sessions have
@@ -68,7 +68,7 @@ func (w *Worker) acceptSessions(ctx, work context.Context) {
 func (w *Worker) reserve(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		changed := w.room.changed()
-		if w.credits.takeIf(w.roomBeside) {
+		if w.credits.takeIf(w.freeCredits) {
 			return true
 		}
 
@@ -93,7 +93,7 @@ func (l *acceptLoop) accept(ctx context.Context) SessionReceiver {
 		l.connection.users.Add(1)
 	}
 
-	ctx, end := l.w.whileClosed(ctx)
+	ctx, end := l.w.untilBreakerOpens(ctx)
 	defer end()
 
 	wait := acceptWait
@@ -187,8 +187,8 @@ func (l *acceptLoop) disconnect() {
 	l.responded = false
 }
 
-// whileClosed returns a context that is cancelled when the circuit breaker opens.
-func (w *Worker) whileClosed(ctx context.Context) (context.Context, context.CancelFunc) {
+// untilBreakerOpens returns a context that is cancelled when the circuit breaker opens.
+func (w *Worker) untilBreakerOpens(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		for ctx.Err() == nil {
@@ -209,7 +209,7 @@ func (w *Worker) whileClosed(ctx context.Context) (context.Context, context.Canc
 
 // closeBounded calls a Close method of the SDK, and stops waiting if it takes too long.
 func closeBounded(f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), sessionCloseTime)
+	ctx, cancel := context.WithTimeout(context.Background(), sessionCloseTimeout)
 	defer cancel()
 
 	return supervise.Do(ctx, nil, callGrace, f)

@@ -72,7 +72,7 @@ func (m *sessionMark) write(ctx context.Context, state markState) error {
 		encoded, _ = json.Marshal(state) // integers cannot fail
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, receiver.OneTry)
+	ctx, cancel := context.WithTimeout(ctx, receiver.AttemptTimeout)
 	defer cancel()
 
 	err := supervise.Do(ctx, m.w.pool, callGrace,
@@ -117,7 +117,7 @@ func (m *sessionMark) stopped(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, 2*receiver.OneTry)
+	ctx, cancel := context.WithTimeout(ctx, 2*receiver.AttemptTimeout)
 	defer cancel()
 
 	state, err := supervise.Call(ctx, m.w.pool, callGrace, m.read, nil)

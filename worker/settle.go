@@ -33,8 +33,8 @@ const (
 	// completion is retried until the lock expires, so a briefly busy broker does not cause a
 	// committed message to be redelivered.
 	maxSettleTries = 5
-	// cutSettleTime bounds all tries together once the worker must stop now.
-	cutSettleTime = 2 * time.Second
+	// forcedSettleTimeout bounds all tries together once the worker must stop now.
+	forcedSettleTimeout = 2 * time.Second
 )
 
 // settle settles a message in two phases. It first tries once with the original message object on
@@ -47,18 +47,18 @@ func (w *Worker) settle(ctx context.Context, d *delivery, a action, note deadLet
 		return w.settleInSession(ctx, d, a, note)
 	}
 
-	until, doubt := time.Now().Add(w.settleTime(d)), false
+	until, ambiguous := time.Now().Add(w.settleTime(d)), false
 	if d.link != nil && w.receiver.Uses(d.link) {
 		l := d.link
 		d.link = nil // once per object: a second call would return nil without doing anything
-		switch fault := receiver.FaultOf(w.settleOnce(ctx, l, d.message, a, note, min(time.Until(until), receiver.OneTry))); fault {
+		switch fault := receiver.FaultOf(w.settleOnce(ctx, l, d.message, a, note, min(time.Until(until), receiver.AttemptTimeout))); fault {
 		case brokerfault.None:
 			return settleDone
 		case brokerfault.LockLost:
 			return settleLockLost
 		default:
-			doubt = true
-			if tooMuch(fault) {
+			ambiguous = true
+			if maybeOversized(fault) {
 				note = note.reducedFor(a)
 			}
 		}
@@ -67,11 +67,11 @@ func (w *Worker) settle(ctx context.Context, d *delivery, a action, note deadLet
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
 
-	return w.settleByToken(ctx, d, a, note, doubt)
+	return w.settleByToken(ctx, d, a, note, ambiguous)
 }
 
 // settleByToken is the second phase. doubt is true if the first may have taken effect.
-func (w *Worker) settleByToken(ctx context.Context, d *delivery, a action, note deadLetterNote, doubt bool) settlement {
+func (w *Worker) settleByToken(ctx context.Context, d *delivery, a action, note deadLetterNote, ambiguous bool) settlement {
 	for try := 0; a == complete || try < maxSettleTries; try++ {
 		if try > 0 &&
 			!backoff.Sleep(ctx, (backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * time.Second}).Wait(try)) {
@@ -86,8 +86,8 @@ func (w *Worker) settleByToken(ctx context.Context, d *delivery, a action, note 
 			continue
 		}
 
-		timeout := receiver.OneTry
-		if !l.Proven() {
+		timeout := receiver.AttemptTimeout
+		if !l.Attached() {
 			timeout = firstSettleTimeout
 		}
 
@@ -95,16 +95,16 @@ func (w *Worker) settleByToken(ctx context.Context, d *delivery, a action, note 
 		err = w.settleOnce(ctx, l, m, a, note, timeout)
 		switch receiver.FaultOf(err) {
 		case brokerfault.None:
-			l.Worked()
+			l.Succeeded()
 			return settleDone
 		case brokerfault.LockLost:
-			l.Worked()
-			if doubt {
+			l.Succeeded()
+			if ambiguous {
 				return settleUnknown
 			}
 			return settleLockLost
 		default:
-			doubt = true
+			ambiguous = true
 			note = note.reducedFor(a)
 			if ctx.Err() == nil {
 				w.receiver.Failed(l, err)
@@ -124,8 +124,8 @@ func (n deadLetterNote) reducedFor(a action) deadLetterNote {
 	return n.bare()
 }
 
-// tooMuch reports whether an error may be due to an oversized note rather than the link.
-func tooMuch(f brokerfault.Fault) bool {
+// maybeOversized reports whether an error may be due to an oversized note rather than the link.
+func maybeOversized(f brokerfault.Fault) bool {
 	return f == brokerfault.TooLarge || f == brokerfault.Quota || f == brokerfault.Unknown
 }
 
@@ -133,8 +133,8 @@ func tooMuch(f brokerfault.Fault) bool {
 // must stop now.
 func (w *Worker) settleTime(d *delivery) time.Duration {
 	left := d.lock.left()
-	if supervise.Closed(w.cut) {
-		left = min(left, cutSettleTime)
+	if supervise.Closed(w.forceStop) {
+		left = min(left, forcedSettleTimeout)
 	}
 	return left
 }

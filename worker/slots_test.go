@@ -32,7 +32,7 @@ func TestSlots_NewMessagesAndRetriesTakeTurns(t *testing.T) {
 }
 
 func TestInProcess_CountsOverlappingDeliveries(t *testing.T) {
-	p := inProcess{deliveries: map[int64]int{}}
+	p := inFlight{deliveries: map[int64]int{}}
 	p.enter(7)
 	p.enter(7) // a delivery more, after the lock of the one before was lost
 	p.leave(7)

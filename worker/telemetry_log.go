@@ -13,14 +13,14 @@ import (
 // maxStack bounds the stack of a panic in a log line, in bytes.
 const maxStack = 8 << 10
 
-// A line is how an event is logged.
-type line struct {
+// A logLine is how an event is logged.
+type logLine struct {
 	level slog.Level
 	text  string
 }
 
-// lines defines how each event kind is logged. Kinds without an entry are only counted.
-var lines = map[EventKind]line{
+// logLines defines how each event kind is logged. Kinds without an entry are only counted.
+var logLines = map[EventKind]logLine{
 	EventConflict:          {slog.LevelError, "other content is stored under the key of the message"},
 	EventDeadLettered:      {slog.LevelWarn, "message dead-lettered"},
 	EventAbandoned:         {slog.LevelWarn, "message abandoned"},
@@ -63,13 +63,13 @@ var lines = map[EventKind]line{
 }
 
 // lineOf returns how an event is logged, and false when it is not.
-func lineOf(e Event) (line, bool) {
-	l, ok := lines[e.Kind]
+func lineOf(e Event) (logLine, bool) {
+	l, ok := logLines[e.Kind]
 	switch {
 	case e.Cause == CauseCommitted && l.level == slog.LevelDebug && e.Detail != "":
-		l = line{slog.LevelWarn, "another program has processed the message"}
+		l = logLine{slog.LevelWarn, "another program has processed the message"}
 	case e.Kind == EventLockLost && e.Judgement.Committed():
-		l = line{slog.LevelInfo, "lock lost after the commit, which is harmless"}
+		l = logLine{slog.LevelInfo, "lock lost after the commit, which is harmless"}
 	case e.Kind == EventReceiverReplaced && e.Reason == receiver.ReplacedLost:
 		l.level = slog.LevelInfo // which is normal now and then
 	case e.Kind == EventReady && e.Detail != "":
@@ -102,8 +102,8 @@ func (o *logObserver) Observe(e Event) {
 	}
 }
 
-// calm ends the receiver incident, so later events are logged again.
-func (o *logObserver) calm() {
+// endIncident ends the receiver incident, so later events are logged again.
+func (o *logObserver) endIncident() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	clear(o.incident)

@@ -13,17 +13,17 @@ func TestWhatIsHarmlessIsLoggedAsSuch(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		e    Event
-		want line
+		want logLine
 	}{
-		{"a lock lost before the commit", Event{Kind: EventLockLost}, line{slog.LevelWarn, "lock lost before the commit"}},
-		{"a lock lost after it", Event{Kind: EventLockLost, Judgement: Own}, line{slog.LevelInfo, "lock lost after the commit, which is harmless"}},
-		{"a receiver that fails", Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedFailing}, line{slog.LevelWarn, "receiver replaced"}},
-		{"a link lost now and then", Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedLost}, line{slog.LevelInfo, "receiver replaced"}},
-		{"a worker that is ready", Event{Kind: EventReady}, line{slog.LevelInfo, "worker is ready"}},
-		{"a part that is", Event{Kind: EventReady, Detail: "still not ready: store"}, line{slog.LevelInfo, "a part of the worker is ready again"}},
-		{"a duplicate", Event{Kind: EventDuplicate, Cause: CauseCommitted}, line{slog.LevelDebug, "message committed"}},
-		{"a duplicate of another program's", Event{Kind: EventDuplicate, Cause: CauseCommitted, Detail: "..."}, line{slog.LevelWarn, "another program has processed the message"}},
-		{"a conflict", Event{Kind: EventConflict}, line{slog.LevelError, "other content is stored under the key of the message"}},
+		{"a lock lost before the commit", Event{Kind: EventLockLost}, logLine{slog.LevelWarn, "lock lost before the commit"}},
+		{"a lock lost after it", Event{Kind: EventLockLost, Judgement: Own}, logLine{slog.LevelInfo, "lock lost after the commit, which is harmless"}},
+		{"a receiver that fails", Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedFailing}, logLine{slog.LevelWarn, "receiver replaced"}},
+		{"a link lost now and then", Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedLost}, logLine{slog.LevelInfo, "receiver replaced"}},
+		{"a worker that is ready", Event{Kind: EventReady}, logLine{slog.LevelInfo, "worker is ready"}},
+		{"a part that is", Event{Kind: EventReady, Detail: "still not ready: store"}, logLine{slog.LevelInfo, "a part of the worker is ready again"}},
+		{"a duplicate", Event{Kind: EventDuplicate, Cause: CauseCommitted}, logLine{slog.LevelDebug, "message committed"}},
+		{"a duplicate of another program's", Event{Kind: EventDuplicate, Cause: CauseCommitted, Detail: "..."}, logLine{slog.LevelWarn, "another program has processed the message"}},
+		{"a conflict", Event{Kind: EventConflict}, logLine{slog.LevelError, "other content is stored under the key of the message"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l, logged := lineOf(tt.e)

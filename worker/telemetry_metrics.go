@@ -50,14 +50,14 @@ type telemetry struct {
 	inFlight      metric.Int64UpDownCounter
 }
 
-// A counted pairs a counter with the events it counts. [telemetry.Observe] adds the attributes.
-type counted struct {
-	name, unit, text string
-	kinds            []EventKind
+// A counterSpec pairs a counter with the events it counts. [telemetry.Observe] adds the attributes.
+type counterSpec struct {
+	name, unit, description string
+	kinds                   []EventKind
 }
 
-func counters() []counted {
-	return []counted{
+func counters() []counterSpec {
+	return []counterSpec{
 		{"messaging.client.consumed.messages", "{message}", "Messages received", []EventKind{EventReceived}},
 		{
 			"orderworker.outcomes",
@@ -125,15 +125,15 @@ func newTelemetry(c Config, queue string, w *Worker) (*telemetry, error) {
 	}
 
 	m := c.MeterProvider.Meter(scope)
-	var faults []error
-	counter := func(name, unit, text string) metric.Int64Counter {
-		i, err := m.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(text))
-		faults = append(faults, err)
+	var errs []error
+	counter := func(name, unit, description string) metric.Int64Counter {
+		i, err := m.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(description))
+		errs = append(errs, err)
 		return i
 	}
 
 	for _, each := range append(counters(), deprecatedCounters()...) {
-		i := counter(each.name, each.unit, each.text)
+		i := counter(each.name, each.unit, each.description)
 		for _, kind := range each.kinds {
 			t.counters[kind] = append(t.counters[kind], i)
 		}
@@ -143,22 +143,22 @@ func newTelemetry(c Config, queue string, w *Worker) (*telemetry, error) {
 	var err error
 	t.charge, err = m.Float64Counter("orderworker.store.charge", metric.WithUnit("{RU}"),
 		metric.WithDescription("Request units charged by the store"))
-	faults = append(faults, err)
+	errs = append(errs, err)
 	t.duration, err = m.Float64Histogram(
 		"messaging.process.duration",
 		metric.WithUnit("s"),
 		metric.WithDescription("Time from receipt to settlement, waits included"),
 		metric.WithExplicitBucketBoundaries(.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 1800),
 	) // a message may wait for the length of an outage
-	faults = append(faults, err)
+	errs = append(errs, err)
 	t.lag, err = m.Float64Histogram("orderworker.lag", metric.WithUnit("s"),
 		metric.WithDescription("Time from enqueueing to receipt, by two clocks"),
 		metric.WithExplicitBucketBoundaries(.05, .25, 1, 5, 15, 60, 300, 1800, 7200, 86400))
-	faults = append(faults, err)
+	errs = append(errs, err)
 	t.inFlight, err = m.Int64UpDownCounter("orderworker.in_flight", metric.WithUnit("{message}"),
 		metric.WithDescription("Messages in process"))
 	return t, errors.Join(
-		append(faults, err, w.observeState(m, metric.WithAttributes(t.queue)))...)
+		append(errs, err, w.observeState(m, metric.WithAttributes(t.queue)))...)
 }
 
 // observeState adds the gauges. Their callback is registered apart from them: that of an instrument

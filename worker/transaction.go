@@ -164,7 +164,7 @@ func (p *Pipeline) commit(ctx context.Context, r *progress) {
 	}
 
 	c := p.fenced(r.Commit)
-	outcome, err := askStore(ctx, p, func(ctx context.Context) (Outcome, error) { return write(ctx, c) })
+	outcome, err := callStore(ctx, p, func(ctx context.Context) (Outcome, error) { return write(ctx, c) })
 	r.stuck = cmp.Or(supervise.Stuck(err), r.stuck)
 	r.spend(cost{outcome.Calls, outcome.Charge})
 	if err != nil {
@@ -263,7 +263,7 @@ func (p *Pipeline) confirm(ctx context.Context, r *progress, g guards) {
 func (p *Pipeline) reread(ctx context.Context, r *progress, seen observations) {
 	partition := r.Commit.PartitionKey()
 	for _, read := range seen.reads {
-		state, err := askStore(ctx, p, func(ctx context.Context) (State, error) {
+		state, err := callStore(ctx, p, func(ctx context.Context) (State, error) {
 			return p.store.Read(ctx, partition, read.ID)
 		})
 		r.spend(cost{state.Calls, state.Charge})

@@ -8,23 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/orderworker/orderworker/worker/internal/breaker"
 	"github.com/orderworker/orderworker/worker/internal/receiver"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 	"github.com/orderworker/orderworker/worker/internal/waitlist"
-)
-
-const (
-	// cutTime limits how long a cancelled delivery may take to end: the handler's grace period plus
-	// the settlement.
-	cutTime = callGrace + cutSettleTime + time.Second
-	// detachTime limits the wait for a receiver's link credit to be withdrawn.
-	detachTime = time.Second
-	// lastCloseTime limits the final close of the connection.
-	lastCloseTime = 3 * time.Second
 )
 
 // A Worker consumes one queue. Make one with [New] and run it once.
@@ -52,7 +41,7 @@ type Worker struct {
 	// outages describes the current downstream outages. The wait list serialises access.
 	outages map[waitlist.Scope]string
 
-	inProcess inProcess
+	inFlight  inFlight
 	settling  chan struct{} // one token for each message that is being settled
 	conflicts *conflicts
 	unsent    unsentAge
@@ -64,7 +53,7 @@ type Worker struct {
 
 	started   atomic.Bool
 	stop      chan struct{} // closed when the worker begins to stop
-	cut       chan struct{} // closed when it must stop now
+	forceStop chan struct{} // closed when it must stop now
 	abort     chan struct{} // closed by Abort
 	abortOnce sync.Once
 	// pool runs message processing and calls that need an externally enforced timeout.
@@ -78,7 +67,7 @@ type Worker struct {
 // New returns a worker that receives from b, runs h and commits its effects to s. It reports
 // all errors in c together, and does no I/O.
 func New(c Config, b Broker, s Store, h Handler) (*Worker, error) {
-	if c.Manifest.Source == "" && c.Program != "" && !absent(b) {
+	if c.Manifest.Source == "" && c.Program != "" && !isNil(b) {
 		c.Manifest.Source = b.Queue()
 	}
 
@@ -86,7 +75,7 @@ func New(c Config, b Broker, s Store, h Handler) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
-	if absent(b) {
+	if isNil(b) {
 		return nil, errors.New("worker: a broker is needed")
 	}
 	if b.Queue() == "" {
@@ -115,10 +104,10 @@ func New(c Config, b Broker, s Store, h Handler) (*Worker, error) {
 		outages:   map[waitlist.Scope]string{},
 		isolation: semaphore.NewWeighted(exclusive),
 		stop:      make(chan struct{}),
-		cut:       make(chan struct{}),
+		forceStop: make(chan struct{}),
 		abort:     make(chan struct{}),
 		pool:      supervise.NewPool(),
-		inProcess: inProcess{deliveries: map[int64]int{}},
+		inFlight:  inFlight{deliveries: map[int64]int{}},
 	}
 
 	w.pipeline.pool = w.pool
@@ -135,7 +124,7 @@ func New(c Config, b Broker, s Store, h Handler) (*Worker, error) {
 	if c.MeterProvider != nil {
 		w.observers = append(w.observers, w.telemetry)
 	}
-	if !absent(c.Observer) {
+	if !isNil(c.Observer) {
 		w.observers = append(w.observers, &containedObserver{observer: c.Observer, logs: w.logs})
 	}
 
@@ -155,12 +144,12 @@ func (w *Worker) wire(b Broker) {
 
 	w.breaker = breaker.New(
 		breaker.Config{
-			Failures:  c.Breaker.Failures,
-			Backoff:   c.Breaker.backoff(),
-			Capacity:  c.Concurrency,
-			InProcess: w.inProcess.has,
-			Notify:    w.breakerChanged,
-			Wake:      w.room.send,
+			Failures: c.Breaker.Failures,
+			Backoff:  c.Breaker.backoff(),
+			Capacity: c.Concurrency,
+			InFlight: w.inFlight.has,
+			Notify:   w.breakerChanged,
+			Wake:     w.room.send,
 		},
 	)
 	w.waiting = waitlist.New(waitlist.Config{
@@ -180,20 +169,20 @@ func (w *Worker) wire(b Broker) {
 		Stuck:        c.Watchdog.Stuck,
 		NotReceiving: c.Watchdog.NotReceiving,
 		HoldFor:      c.Retry.holdFor,
-		Room:         func() int { return w.roomBeside(w.credits.inUse()) },
+		Room:         func() int { return w.freeCredits(w.credits.inUse()) },
 		Changed:      w.room.changed,
 		Freed:        w.credits.wake,
-		InProcess:    w.inProcess.count,
-		Has:          w.inProcess.has,
+		InFlight:     w.inFlight.count,
+		Has:          w.inFlight.has,
 		Late:         w.abandonLate,
-		Notify:       w.noticed,
+		Notify:       w.handleNotice,
 		Pool:         w.pool,
 	})
 }
 
-// absent reports whether v is nil or a typed nil, such as the result of an Open whose error was
+// isNil reports whether v is nil or a typed nil, such as the result of an Open whose error was
 // ignored. Every message would panic on such a value and be dead-lettered.
-func absent(v any) bool {
+func isNil(v any) bool {
 	switch r := reflect.ValueOf(v); r.Kind() {
 	case reflect.Invalid:
 		return true
@@ -203,139 +192,3 @@ func absent(v any) bool {
 		return false
 	}
 }
-
-// Run consumes the queue until ctx is done, and returns nil after a graceful shutdown. Broker and
-// store failures do not stop it: it reports not ready and waits for recovery. It returns
-// [ErrManifestMismatch] if its settings conflict with the consumer manifest. Run may be called only
-// once.
-//
-// When ctx is done, Run stops receiving, waits up to DrainTimeout for in-flight messages, abandons
-// the rest and closes the connection. [Worker.Abort] skips the wait.
-func (w *Worker) Run(ctx context.Context) error {
-	if w.started.Swap(true) {
-		return errors.New("worker: a worker runs once. Make another with New")
-	}
-
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-
-	work, cut := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer cut(nil)
-
-	w.observe(Event{Kind: EventStarted})
-
-	var loops sync.WaitGroup
-	loops.Go(func() { w.breaker.Run(ctx, w.probe, w.credits.inUse) })
-	loops.Go(func() { w.reportWaiting(ctx) })
-	if w.sessions == nil {
-		loops.Go(func() { w.deferrals.scanLoop(ctx) })
-		loops.Go(func() { w.deferrals.recallLoop(ctx, work) })
-		loops.Go(func() {
-			w.receiver.Run(ctx, func(m []*azservicebus.ReceivedMessage, l *receiver.Link) {
-				w.start(work, m, l, w.credits)
-			})
-		})
-	} else {
-		for range w.config.Concurrency {
-			w.deliveries.Go(func() { w.acceptSessions(ctx, work) })
-		}
-	}
-
-	loops.Go(func() { w.relay(ctx) })
-	conflict := w.pipeline.manifest.watch(ctx)
-	stop()
-
-	begun := time.Now()
-	w.conditions.set(partStopping, "the worker is stopping")
-
-	// 1. Stop the loops and withdraw link credit, so no new message starts. A pending receive call
-	// gets a moment for messages in transit.
-	w.stopLoops(&loops)
-
-	// 2. Drain in-flight messages, renewing their locks. Waiting messages are abandoned only now:
-	// with credit outstanding they would come straight back, using up a delivery each time.
-	w.starting.Lock()
-	close(w.stop)
-	w.starting.Unlock()
-	done := make(chan struct{})
-	go func() { w.deliveries.Wait(); close(done) }()
-	if !waitFor(done, w.abort, w.config.DrainTimeout) {
-		// 3. Cancel the remaining handlers and abandon their messages while the connection is open.
-		close(w.cut)
-		cut(ErrStopping)
-		waitFor(done, nil, cutTime)
-	}
-
-	left := w.inProcess.count()
-	// 4. Close the connection last, because settlement needs it.
-	var closing sync.WaitGroup
-	closing.Go(func() { w.deferrals.connection.Close(lastCloseTime) })
-	w.receiver.Close(lastCloseTime)
-	closing.Wait()
-	w.waiting.Close()
-	w.closeSender()
-	w.pool.Close()
-	w.observe(Event{Kind: EventStopped, Duration: time.Since(begun), InFlight: left})
-	return conflict
-}
-
-// Abort cuts a shutdown short: messages in flight are cancelled and abandoned. It is safe to
-// call from any goroutine, and has no effect until the context of Run ends.
-func (w *Worker) Abort() { w.abortOnce.Do(func() { close(w.abort) }) }
-
-// stopLoops waits for the loops to exit. One may be stuck in a Service Bus client call.
-func (w *Worker) stopLoops(loops *sync.WaitGroup) {
-	done := make(chan struct{})
-	go func() { loops.Wait(); close(done) }()
-	if waitFor(done, nil, receiver.StopGrace+2*time.Second) {
-		w.receiver.Withdraw(detachTime)
-	}
-}
-
-// waitFor waits until done is closed, at most for d or until cut is closed, and reports whether it
-// was.
-func waitFor(done, cut <-chan struct{}, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-done:
-		return true
-	case <-cut:
-	case <-timer.C:
-	}
-	return false
-}
-
-// start begins processing messages.
-func (w *Worker) start(work context.Context, messages []*azservicebus.ReceivedMessage, l *receiver.Link, c *credits) {
-	w.starting.Lock()
-	defer w.starting.Unlock()
-
-	if w.stopping() { // the call was so late that nobody waited for it
-		go w.abandonLate(messages)
-		return
-	}
-
-	for _, m := range messages {
-		d := w.newDelivery(m, l)
-		d.credit = c.free
-		c.take()
-		w.deferrals.arrived(d.sequence)
-		w.inProcess.enter(d.sequence)
-		w.deliveries.Add(1)
-		w.pool.Go(func() {
-			defer w.deliveries.Done()
-			w.finish(work, w.process(work, d))
-		})
-	}
-}
-
-// abandonLate abandons messages from a receive call that returned too late.
-func (w *Worker) abandonLate(late []*azservicebus.ReceivedMessage) {
-	for _, m := range late {
-		w.settle(context.Background(), w.newDelivery(m, nil), abandon, deadLetterNote{})
-	}
-}
-
-// stopping reports whether the worker has begun to stop.
-func (w *Worker) stopping() bool { return supervise.Closed(w.stop) }

@@ -9,8 +9,8 @@ const (
 	ownFailures = 10
 	// ownFailureTime is how long that must have gone on.
 	ownFailureTime = 20 * time.Minute
-	// failureLife is how long a failure is remembered, and maxRemembered how many messages are.
-	failureLife   = time.Hour
+	// failureTTL is how long a failure is remembered, and maxRemembered how many messages are.
+	failureTTL    = time.Hour
 	maxRemembered = 1000
 )
 
@@ -34,10 +34,10 @@ const (
 // does not open the breaker while they succeed, and does not use their capacity. The breaker's
 // mutex guards blame.
 type blame struct {
-	inProcess func(message int64) bool
-	seen      map[int64]*failures // by sequence number
+	inFlight func(message int64) bool
+	seen     map[int64]*failures // by sequence number
 	// proofs counts writes that the store took.
-	proofs int
+	writes int
 	// waiting counts suspects that wait for a permit.
 	waiting int
 }
@@ -45,25 +45,25 @@ type blame struct {
 // failures are those of one message.
 type failures struct {
 	first, last time.Time
-	firstProofs int // writes taken at its first failure
-	proofs      int // and at its last
+	firstWrites int // writes taken at its first failure
+	writes      int // and at its last
 	own         int // failures with a proof since the one before
 	suspect     bool
 }
 
-// present counts the suspects in flight.
-func (b *blame) present() int {
+// suspectsInFlight counts the suspects in flight.
+func (b *blame) suspectsInFlight() int {
 	n := 0
 	for message, p := range b.seen {
-		if p.suspect && b.inProcess(message) {
+		if p.suspect && b.inFlight(message) {
 			n++
 		}
 	}
 	return n
 }
 
-// suspects reports whether a message is a suspect.
-func (b *blame) suspects(message int64) bool {
+// isSuspect reports whether a message is a suspect.
+func (b *blame) isSuspect(message int64) bool {
 	p := b.seen[message]
 	return p != nil && p.suspect
 }
@@ -77,10 +77,10 @@ func (b *blame) failed(message int64, alone bool, now time.Time) (others bool) {
 		if p = b.remember(message, now); p == nil {
 			return false
 		}
-	} else if others = b.proofs > p.proofs; others {
+	} else if others = b.writes > p.writes; others {
 		p.own++
 	}
-	p.last, p.proofs = now, b.proofs
+	p.last, p.writes = now, b.writes
 	p.suspect = p.suspect || alone || p.own > 0
 	return others
 }
@@ -89,7 +89,7 @@ func (b *blame) failed(message int64, alone bool, now time.Time) (others bool) {
 func (b *blame) remember(message int64, now time.Time) *failures {
 	if len(b.seen) >= maxRemembered {
 		for n, p := range b.seen {
-			if !b.inProcess(n) && now.Sub(p.last) > failureLife {
+			if !b.inFlight(n) && now.Sub(p.last) > failureTTL {
 				delete(b.seen, n)
 			}
 		}
@@ -98,7 +98,7 @@ func (b *blame) remember(message int64, now time.Time) *failures {
 		}
 	}
 
-	p := &failures{first: now, firstProofs: b.proofs, proofs: b.proofs}
+	p := &failures{first: now, firstWrites: b.writes, writes: b.writes}
 	b.seen[message] = p
 	return p
 }
@@ -113,7 +113,7 @@ func (b *blame) own(message int64, now time.Time) bool {
 func (b *blame) cleared(message int64, wrote bool) {
 	delete(b.seen, message)
 	if wrote {
-		b.proofs++
+		b.writes++
 	}
 }
 
@@ -121,5 +121,5 @@ func (b *blame) cleared(message int64, wrote bool) {
 // is.
 func (b *blame) ownRefusal(message int64) bool {
 	p := b.seen[message]
-	return p != nil && b.proofs > p.firstProofs
+	return p != nil && b.writes > p.firstWrites
 }

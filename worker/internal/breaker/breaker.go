@@ -22,8 +22,8 @@ type Config struct {
 	Backoff backoff.Policy
 	// Capacity is the in-flight limit while the breaker is closed.
 	Capacity int
-	// InProcess reports whether a sequence number is in flight. It is called with a lock held.
-	InProcess func(message int64) bool
+	// InFlight reports whether a sequence number is in flight. It is called with a lock held.
+	InFlight func(message int64) bool
 	// Wake is called, with a lock held, whenever the room for messages may have changed. It may be
 	// nil.
 	Wake func()
@@ -37,20 +37,20 @@ type Config struct {
 type Breaker struct {
 	config Config
 
-	mu       sync.Mutex
-	state    State
-	epoch    int           // grows each time the breaker opens: reports of older permits say nothing
-	failures int           // consecutive unavailable answers while closed
-	probes   int           // since the breaker opened
-	hint     time.Time     // the store asked not to be asked before
-	limit    int           // of the ramp
-	active   int           // permits of this epoch in use
-	waiting  int           // commits that wait for a permit
-	fatal    bool          // the incident needs a person
-	since    time.Time     // when the incident began; zero without one
-	heard    time.Time     // when a commit or a probe last told of the store
-	changed  chan struct{} // closed at the next change
-	blame    blame
+	mu            sync.Mutex
+	state         State
+	epoch         int           // grows each time the breaker opens: reports of older permits say nothing
+	failures      int           // consecutive unavailable answers while closed
+	probes        int           // since the breaker opened
+	retryAt       time.Time     // the store asked not to be asked before
+	limit         int           // of the ramp
+	active        int           // permits of this epoch in use
+	waiting       int           // commits that wait for a permit
+	misconfigured bool          // the incident needs a person
+	since         time.Time     // when the incident began; zero without one
+	lastReport    time.Time     // when a commit or a probe last told of the store
+	changed       chan struct{} // closed at the next change
+	blame         blame
 	// proven is true once the store has responded to a commit. Until then, only one message is in
 	// flight at a time.
 	proven bool
@@ -65,7 +65,7 @@ func New(c Config) *Breaker {
 	return &Breaker{
 		config:  c,
 		changed: make(chan struct{}),
-		blame:   blame{seen: map[int64]*failures{}, inProcess: c.InProcess},
+		blame:   blame{seen: map[int64]*failures{}, inFlight: c.InFlight},
 	}
 }
 
@@ -83,25 +83,25 @@ func (b *Breaker) Waiting() int {
 	return b.waiting
 }
 
-// Room returns how many more messages may start when inProcess are in flight. Suspects are not
+// Room returns how many more messages may start when inFlight are in flight. Suspects are not
 // counted, up to twice the capacity.
-func (b *Breaker) Room(inProcess int) int {
+func (b *Breaker) Room(inFlight int) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
 	limit := 0
 	switch b.state {
 	case Closed:
-		limit = b.config.Capacity + b.blame.present()
+		limit = b.config.Capacity + b.blame.suspectsInFlight()
 	case Trial:
 		limit = 1 + b.unwritten + b.blame.waiting
 	case Ramp:
-		limit = min(b.limit, b.config.Capacity) + b.blame.present()
+		limit = min(b.limit, b.config.Capacity) + b.blame.suspectsInFlight()
 	default:
 		return 0
 	}
 
-	return min(limit, 2*b.config.Capacity) - inProcess
+	return min(limit, 2*b.config.Capacity) - inFlight
 }
 
 // WithoutStore records that a message finished or began waiting without calling the store. That
@@ -143,7 +143,7 @@ func (b *Breaker) TryAcquire(message int64) (Permit, bool) {
 
 func (b *Breaker) tryLocked(message int64) (Permit, bool) {
 	// Only the trial during an incident has a deadline, so only there may a suspect wait for others.
-	yields := b.incidentLocked() && !b.suspectsTurn && b.blame.suspects(message)
+	yields := b.incidentLocked() && !b.suspectsTurn && b.blame.isSuspect(message)
 	permitted := b.state == Closed || b.state == Ramp && b.active < b.limit ||
 		b.state == Trial && b.active == 0 && !yields
 	if !permitted {
@@ -159,7 +159,7 @@ func (b *Breaker) Acquire(ctx context.Context, stop <-chan struct{}, message int
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if b.state == Trial && b.blame.suspects(message) {
+	if b.state == Trial && b.blame.isSuspect(message) {
 		b.broadcastLocked() // it is about to wait, which makes room for another message to be tried first
 	}
 
@@ -173,7 +173,7 @@ func (b *Breaker) Acquire(ctx context.Context, stop <-chan struct{}, message int
 		case <-stop:
 			return Permit{}, ErrNoPermit
 		default:
-			b.waitLocked(ctx, stop, b.blame.suspects(message))
+			b.waitLocked(ctx, stop, b.blame.isSuspect(message))
 		}
 	}
 }
@@ -203,21 +203,21 @@ func (b *Breaker) countWaitingLocked(suspect bool, n int) {
 // blame.
 func (b *Breaker) Report(p Permit, r Report) Blame {
 	b.mu.Lock()
-	b.heard = time.Now()
-	if r.Answer == Refused && !b.blame.ownRefusal(p.message) {
-		r.Answer = Unavailable
+	b.lastReport = time.Now()
+	if r.Response == Refused && !b.blame.ownRefusal(p.message) {
+		r.Response = Unavailable
 	}
 
-	answered := r.Answer == Answered || r.Answer == Wrote
-	if answered {
-		b.blame.cleared(p.message, r.Answer == Wrote)
+	responded := r.Response == Responded || r.Response == Wrote
+	if responded {
+		b.blame.cleared(p.message, r.Response == Wrote)
 	}
 
 	var change Change
 	if p.epoch == b.epoch {
 		b.active--
-		if answered {
-			change = b.provedLocked()
+		if responded {
+			change = b.succeededLocked()
 		} else if r.failed() {
 			change = b.failedLocked(p, r)
 		}
@@ -226,10 +226,10 @@ func (b *Breaker) Report(p Permit, r Report) Blame {
 		}
 	}
 
-	blamed := Nobody
+	blamed := Neither
 	switch {
-	case answered:
-	case r.Answer == Refused, r.failed() && b.blame.own(p.message, b.heard):
+	case responded:
+	case r.Response == Refused, r.failed() && b.blame.own(p.message, b.lastReport):
 		blamed = Message
 	case r.failed():
 		blamed = Store
@@ -247,19 +247,19 @@ func (b *Breaker) notify(c Change) {
 }
 
 func (b *Breaker) failedLocked(p Permit, r Report) Change {
-	calm := b.state == Closed || b.state == Trial && !b.incidentLocked()
-	if b.blame.failed(p.message, b.state == Trial && !calm, b.heard) && b.state != Trial {
+	healthy := b.state == Closed || b.state == Trial && !b.incidentLocked()
+	if b.blame.failed(p.message, b.state == Trial && !healthy, b.lastReport) && b.state != Trial {
 		return Change{} // others are committed meanwhile
 	}
 	b.failures++
-	if r.Answer == Misconfigured || !calm || b.failures >= b.config.Failures {
+	if r.Response == Misconfigured || !healthy || b.failures >= b.config.Failures {
 		return b.openLocked(r)
 	}
 	return Change{}
 }
 
-// provedLocked records a healthy response.
-func (b *Breaker) provedLocked() Change {
+// succeededLocked records a healthy response.
+func (b *Breaker) succeededLocked() Change {
 	b.failures = 0
 	b.proven = true
 	b.unwritten = 0
@@ -284,7 +284,7 @@ func (b *Breaker) closeLocked() {
 }
 
 func (b *Breaker) rampLocked() Change {
-	change := b.overLocked()
+	change := b.endIncidentLocked()
 	b.state, b.limit = Ramp, 1
 	b.broadcastLocked()
 	return change
@@ -293,19 +293,19 @@ func (b *Breaker) rampLocked() Change {
 // incidentLocked reports whether the breaker opened and its closing has not been reported yet.
 func (b *Breaker) incidentLocked() bool { return !b.since.IsZero() }
 
-// overLocked ends the incident.
-func (b *Breaker) overLocked() Change {
+// endIncidentLocked ends the incident.
+func (b *Breaker) endIncidentLocked() Change {
 	if !b.incidentLocked() {
 		return Change{}
 	}
 	change := Change{Closed: true, Lasted: time.Since(b.since)}
-	b.since, b.fatal = time.Time{}, false
+	b.since, b.misconfigured = time.Time{}, false
 	return change
 }
 
 // openLocked opens the breaker, or keeps it open with another cause.
 func (b *Breaker) openLocked(r Report) Change {
-	fresh, fatal := !b.incidentLocked(), r.Answer == Misconfigured
+	fresh, misconfigured := !b.incidentLocked(), r.Response == Misconfigured
 	if b.state == Closed || b.state == Starting {
 		b.probes = 0
 	}
@@ -315,11 +315,11 @@ func (b *Breaker) openLocked(r Report) Change {
 	b.active = 0
 	b.epoch++
 	if r.RetryAfter > 0 {
-		b.hint = time.Now().Add(min(r.RetryAfter, MaxHint))
+		b.retryAt = time.Now().Add(min(r.RetryAfter, MaxHint))
 	}
 
-	worse := fatal && !b.fatal
-	b.fatal = fatal
+	worse := misconfigured && !b.misconfigured
+	b.misconfigured = misconfigured
 	if fresh {
 		b.since = time.Now()
 	}
@@ -329,18 +329,18 @@ func (b *Breaker) openLocked(r Report) Change {
 		return Change{}
 	}
 
-	return Change{Opened: true, Misconfigured: fatal, Cause: r.Err}
+	return Change{Opened: true, Misconfigured: misconfigured, Cause: r.Err}
 }
 
-// An Answer classifies a call as evidence of store health.
-type Answer int
+// An Response classifies a call as evidence of store health.
+type Response int
 
 // The answers.
 const (
-	// Silent: the call gave no evidence.
-	Silent Answer = iota
-	// Answered: the store gave a healthy response but wrote nothing.
-	Answered
+	// NoEvidence: the call gave no evidence.
+	NoEvidence Response = iota
+	// Responded: the store gave a healthy response but wrote nothing.
+	Responded
 	// Wrote: the store took a write.
 	Wrote
 	// Refused: the store rejected this write but passes probes, so either may be at fault.
@@ -353,20 +353,20 @@ const (
 
 // A Report is the outcome of one call or probe.
 type Report struct {
-	Answer Answer
+	Response Response
 	// RetryAfter is the wait that the store asked for.
 	RetryAfter time.Duration
 	Err        error
 }
 
-func (r Report) failed() bool { return r.Answer == Unavailable || r.Answer == Misconfigured }
+func (r Report) failed() bool { return r.Response == Unavailable || r.Response == Misconfigured }
 
 // A Blame attributes a failed write to the message or the store.
 type Blame int
 
 // The sides.
 const (
-	Nobody Blame = iota
+	Neither Blame = iota
 	Store
 	Message
 )

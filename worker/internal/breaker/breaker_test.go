@@ -13,15 +13,15 @@ import (
 )
 
 func TestTheBreakerByItself(t *testing.T) {
-	down, forbidden := Report{Answer: Unavailable, Err: errors.New("down")}, Report{Answer: Misconfigured, Err: errors.New("forbidden")}
-	good, bad := Report{Answer: Wrote}, Report{Answer: Answered}
+	down, forbidden := Report{Response: Unavailable, Err: errors.New("down")}, Report{Response: Misconfigured, Err: errors.New("forbidden")}
+	good, bad := Report{Response: Wrote}, Report{Response: Responded}
 	uncertain := Report{}
 	config := Config{Failures: 5, Capacity: 4, Backoff: backoff.Policy{Base: time.Second, Max: 30 * time.Second, Floor: time.Second / 8}}
 	fresh := func() (*Breaker, *[]Change) {
 		var changes []Change
 		b := New(config)
 		b.config.Notify = func(c Change) { changes = append(changes, c) }
-		b.probed(Report{})
+		b.recordProbe(Report{})
 		p, ok := b.TryAcquire(1)
 		require.True(t, ok)
 		b.Report(p, good) // a process begins with a trial
@@ -85,9 +85,9 @@ func TestTheBreakerByItself(t *testing.T) {
 	t.Run("one trial at a time, then a ramp, then closed", func(t *testing.T) {
 		b, changes := fresh()
 		try(t, b, forbidden)
-		b.probed(down)
+		b.recordProbe(down)
 		require.Equal(t, Open, state(b))
-		b.probed(Report{})
+		b.recordProbe(Report{})
 		require.Equal(t, Trial, state(b))
 		require.Equal(t, 1, b.Room(0))
 		require.Zero(t, b.Room(1))
@@ -115,10 +115,10 @@ func TestTheBreakerByItself(t *testing.T) {
 	t.Run("a failed trial or ramp opens it again at the first failure", func(t *testing.T) {
 		b, _ := fresh()
 		try(t, b, forbidden)
-		b.probed(Report{})
+		b.recordProbe(Report{})
 		try(t, b, down)
 		require.Equal(t, Open, state(b))
-		b.probed(Report{})
+		b.recordProbe(Report{})
 		try(t, b, good)
 		try(t, b, down)
 		require.Equal(t, Open, state(b))
@@ -131,7 +131,7 @@ func TestTheBreakerByItself(t *testing.T) {
 		try(t, b, forbidden)
 		b.Report(old, good)
 		require.Equal(t, Open, state(b))
-		b.probed(Report{})
+		b.recordProbe(Report{})
 		b.Report(old, down)
 		require.Equal(t, Trial, state(b))
 	})
@@ -139,8 +139,8 @@ func TestTheBreakerByItself(t *testing.T) {
 	t.Run("a trial with nothing to try believes the store", func(t *testing.T) {
 		b, changes := fresh()
 		try(t, b, forbidden)
-		b.probed(Report{})
-		b.unproven(0)
+		b.recordProbe(Report{})
+		b.endIdleTrial(0)
 		require.Equal(t, Ramp, state(b))
 		require.True(t, (*changes)[2].Closed)
 	})
@@ -161,28 +161,28 @@ func TestTheBreakerByItself(t *testing.T) {
 			}
 
 			hinted.RetryAfter = 24 * time.Hour
-			b.probed(hinted)
+			b.recordProbe(hinted)
 			require.LessOrEqual(t, b.probeWait(), MaxHint, "a hint is believed within reason")
 		})
 	})
 }
 
 func TestBreaker_SuspectRunsAfterUnprovenIncident(t *testing.T) {
-	down := Report{Answer: Unavailable, Err: errors.New("down")}
+	down := Report{Response: Unavailable, Err: errors.New("down")}
 	b := New(Config{Failures: 5, Capacity: 4, Notify: func(Change) {}})
-	b.probed(down)
-	b.probed(Report{})
+	b.recordProbe(down)
+	b.recordProbe(Report{})
 
 	p, ok := b.TryAcquire(1)
 	require.True(t, ok)
 	b.Report(p, down)
-	b.probed(Report{})
+	b.recordProbe(Report{})
 
 	_, ok = b.TryAcquire(1)
 	require.False(t, ok, "other messages go first")
 
 	_, changed := b.Watch()
-	b.unproven(0) // a parked message does not count as in flight
+	b.endIdleTrial(0) // a parked message does not count as in flight
 	select {
 	case <-changed:
 	default:

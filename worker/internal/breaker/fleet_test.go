@@ -61,7 +61,7 @@ type worker struct {
 	f                          *fleet
 	b                          *Breaker
 	used                       int
-	here                       map[int64]bool // messages in process
+	inFlight                   map[int64]bool // messages in process
 	calling, stopping, probing bool
 	waiting                    []*job // for a permit
 }
@@ -167,10 +167,10 @@ func (f *fleet) feed() {
 // start starts so many replicas now.
 func (f *fleet) start(n int) {
 	for range n {
-		w := &worker{f: f, here: map[int64]bool{}}
+		w := &worker{f: f, inFlight: map[int64]bool{}}
 		w.b = New(Config{Failures: 5, Capacity: f.load.Slots, Backoff: backoff.Policy{Base: time.Second, Max: 30 * time.Second, Floor: time.Second / 8},
-			InProcess: func(message int64) bool { return w.here[message] }, Notify: func(Change) {}})
-		w.b.probed(Report{Answer: Answered})
+			InFlight: func(message int64) bool { return w.inFlight[message] }, Notify: func(Change) {}})
+		w.b.recordProbe(Report{Response: Responded})
 		f.replicas = append(f.replicas, w)
 		w.receive()
 	}
@@ -216,7 +216,7 @@ func (w *worker) deliver(n int) {
 
 			j := &job{w: w, id: id, began: f.now}
 			w.used++
-			w.here[int64(id)] = true
+			w.inFlight[int64(id)] = true
 			if f.load.Handler > 0 {
 				f.after(f.latency(f.load.Handler), j.commit)
 			} else {
@@ -247,7 +247,7 @@ func (j *job) commit() {
 func (w *worker) count(j *job, n int) {
 	w.b.mu.Lock()
 	defer w.b.mu.Unlock()
-	w.b.countWaitingLocked(w.b.blame.suspects(int64(j.id)), n)
+	w.b.countWaitingLocked(w.b.blame.isSuspect(int64(j.id)), n)
 }
 
 // call is one request to the store, which the client repeats when it is refused with 429.
@@ -258,12 +258,12 @@ func (j *job) call(p Permit, refused int) {
 		switch {
 		case f.throughput == 0 || *left >= f.units:
 			*left -= f.units
-			j.w.b.Report(p, Report{Answer: Wrote})
+			j.w.b.Report(p, Report{Response: Wrote})
 			j.complete()
 		case refused < sdkRetries:
 			f.after(f.retryAfter(), func() { j.call(p, refused+1) })
 		default:
-			j.w.b.Report(p, Report{Answer: Unavailable, RetryAfter: time.Duration(f.retryAfter()) * time.Millisecond})
+			j.w.b.Report(p, Report{Response: Unavailable, RetryAfter: time.Duration(f.retryAfter()) * time.Millisecond})
 			j.pause()
 		}
 
@@ -292,7 +292,7 @@ func (j *job) pause() {
 // release frees the slot.
 func (j *job) release() {
 	j.w.used--
-	delete(j.w.here, int64(j.id))
+	delete(j.w.inFlight, int64(j.id))
 }
 
 func (j *job) abandon() {
@@ -336,7 +336,7 @@ func (w *worker) watch() {
 	wait := trialWait
 	if b.state == Open {
 		wait = b.config.Backoff.Floor + time.Duration(w.f.random.Float64()*float64(b.config.Backoff.Bound(b.probes)))
-		wait = max(wait, time.Until(b.hint))
+		wait = max(wait, time.Until(b.retryAt))
 		b.probes++
 	}
 
@@ -344,9 +344,9 @@ func (w *worker) watch() {
 	w.f.after(int(wait.Milliseconds()), func() {
 		w.probing = false
 		if state == Open {
-			b.probed(Report{Answer: Answered})
+			b.recordProbe(Report{Response: Responded})
 		} else {
-			b.unproven(w.used)
+			b.endIdleTrial(w.used)
 		}
 		w.changed()
 	})

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// quietAfter is how long the store may be idle before it is probed. Otherwise an idle worker
+	// idleAfter is how long the store may be idle before it is probed. Otherwise an idle worker
 	// would never notice an outage.
-	quietAfter = 20 * time.Second
+	idleAfter = 20 * time.Second
 	// trialWait is how long the trial after an incident waits for a message to try.
 	trialWait = 10 * time.Second
 )
 
 // Run probes the store until ctx is done: whenever its health is in doubt, and periodically while
-// idle. inProcess returns the number of messages in flight.
-func (b *Breaker) Run(ctx context.Context, probe func(context.Context) Report, inProcess func() int) {
+// idle. inFlight returns the number of messages in flight.
+func (b *Breaker) Run(ctx context.Context, probe func(context.Context) Report, inFlight func() int) {
 	for ctx.Err() == nil {
 		state, changed := b.Watch()
 		if state == Starting || state == Open {
@@ -26,7 +26,7 @@ func (b *Breaker) Run(ctx context.Context, probe func(context.Context) Report, i
 				continue
 			}
 			if r := probe(ctx); !r.failed() || ctx.Err() == nil {
-				b.probed(r) // what was cut short by a stop says nothing of the store
+				b.recordProbe(r) // what was cut short by a stop says nothing of the store
 			}
 			continue
 		}
@@ -35,9 +35,9 @@ func (b *Breaker) Run(ctx context.Context, probe func(context.Context) Report, i
 		case <-changed:
 		case <-ctx.Done():
 		case <-b.trialOver():
-			b.unproven(inProcess())
-		case <-time.After(quietAfter + rand.N(quietAfter)):
-			b.checkUp(ctx, probe)
+			b.endIdleTrial(inFlight())
+		case <-time.After(idleAfter + rand.N(idleAfter)):
+			b.probeIdle(ctx, probe)
 		}
 	}
 }
@@ -52,13 +52,13 @@ func (b *Breaker) trialOver() <-chan time.Time {
 	return time.After(trialWait)
 }
 
-// checkUp probes an idle store. One failure may be transient; two in a row open the breaker.
-func (b *Breaker) checkUp(ctx context.Context, probe func(context.Context) Report) {
+// probeIdle probes an idle store. One failure may be transient; two in a row open the breaker.
+func (b *Breaker) probeIdle(ctx context.Context, probe func(context.Context) Report) {
 	begun := time.Now()
 	b.mu.Lock()
-	heard := b.heard
+	lastReport := b.lastReport
 	b.mu.Unlock()
-	if begun.Sub(heard) < quietAfter {
+	if begun.Sub(lastReport) < idleAfter {
 		return
 	}
 
@@ -67,7 +67,7 @@ func (b *Breaker) checkUp(ctx context.Context, probe func(context.Context) Repor
 		r = probe(ctx)
 	}
 	if ctx.Err() == nil {
-		b.checked(r, begun)
+		b.recordIdleProbe(r, begun)
 	}
 }
 
@@ -80,14 +80,14 @@ func (b *Breaker) probeWait() time.Duration {
 		wait = b.config.Backoff.Wait(b.probes)
 		b.probes++
 	}
-	return max(wait, time.Until(b.hint))
+	return max(wait, time.Until(b.retryAt))
 }
 
-// probed records a probe result.
-func (b *Breaker) probed(r Report) {
+// recordProbe records a probe result.
+func (b *Breaker) recordProbe(r Report) {
 	b.mu.Lock()
 	var change Change
-	b.heard = time.Now()
+	b.lastReport = time.Now()
 	switch {
 	case b.state != Open && b.state != Starting:
 	case r.failed():
@@ -104,34 +104,34 @@ func (b *Breaker) probed(r Report) {
 	b.notify(change)
 }
 
-// checked records the result of an idle probe that started at begun. Any commit result since then
+// recordIdleProbe records the result of an idle probe that started at begun. Any commit result since then
 // takes precedence.
-func (b *Breaker) checked(r Report, begun time.Time) {
+func (b *Breaker) recordIdleProbe(r Report, begun time.Time) {
 	b.mu.Lock()
 	var change Change
 	working := b.state == Closed || b.state == Ramp || b.state == Trial && !b.incidentLocked()
 	switch {
-	case working && r.failed() && !b.heard.After(begun):
+	case working && r.failed() && !b.lastReport.After(begun):
 		change = b.openLocked(r)
 	case !r.failed() && b.state == Ramp && b.active == 0:
 		b.closeLocked() // nothing came for long enough to be asked
 	}
-	b.heard = time.Now()
+	b.lastReport = time.Now()
 	b.mu.Unlock()
 	b.notify(change)
 }
 
-// unproven ends a trial that had no message to try, relying on the probe alone. If only suspects
+// endIdleTrial ends a trial that had no message to try, relying on the probe alone. If only suspects
 // are waiting, they get their turn.
-func (b *Breaker) unproven(inProcess int) {
+func (b *Breaker) endIdleTrial(inFlight int) {
 	b.mu.Lock()
 	var change Change
 	switch {
 	case b.state != Trial || b.active > 0:
-	case inProcess == 0 && !b.proven:
-		change = b.overLocked() // ready, and the first commit is still to come
+	case inFlight == 0 && !b.proven:
+		change = b.endIncidentLocked() // ready, and the first commit is still to come
 		b.broadcastLocked()
-	case inProcess == 0:
+	case inFlight == 0:
 		change = b.rampLocked()
 	case b.waiting > 0 && b.waiting == b.blame.waiting && !b.suspectsTurn:
 		b.suspectsTurn = true

@@ -10,25 +10,25 @@ import (
 	"github.com/orderworker/orderworker/internal/brokerfault"
 )
 
-// silentAfter is how long attaching the links may take before the worker reports not ready. The
+// slowAfter is how long attaching the links may take before the worker reports not ready. The
 // call continues, because the client retries automatically and cancelling would restart it.
-const silentAfter = 8 * time.Second
+const slowAfter = 8 * time.Second
 
-// reportingSilence makes a broker call and sends a notice if it is slow.
-func (r *Receiver) reportingSilence(f func() error) error {
-	told := make(chan struct{})
-	timer := time.AfterFunc(silentAfter, func() {
-		defer close(told)
+// reportIfSlow makes a broker call and sends a notice if it is slow.
+func (r *Receiver) reportIfSlow(f func() error) error {
+	reported := make(chan struct{})
+	timer := time.AfterFunc(slowAfter, func() {
+		defer close(reported)
 		r.config.Notify(
 			Notice{
-				Kind:   Unreached,
-				Detail: fmt.Sprintf("no answer for %v: %s", silentAfter, brokerfault.Connection.Advice()),
+				Kind:   Unreachable,
+				Detail: fmt.Sprintf("no answer for %v: %s", slowAfter, brokerfault.Connection.Advice()),
 			},
 		)
 	})
 	err := f()
 	if !timer.Stop() {
-		<-told // or it would come after the good news
+		<-reported // or it would come after the good news
 	}
 	return err
 }
@@ -36,37 +36,37 @@ func (r *Receiver) reportingSilence(f func() error) error {
 // contact peeks at the queue, the cheapest call that attaches the links and proves reachability. If
 // that fails, it renews a nonexistent lock, which a reachable queue rejects as unknown.
 func (r *Receiver) contact(ctx context.Context, l *Link) error {
-	if r.blind.now() || r.intake.thin() {
-		return r.touch(ctx, l)
+	if r.peekFailure.now() || r.intake.lowBandwidth() {
+		return r.ping(ctx, l)
 	}
-	if (r.wary || r.blind.over()) && !l.proven.Load() {
+	if (r.peekFirst || r.peekFailure.over()) && !l.attached.Load() {
 		// Once the links are attached, the next peek is quick.
-		if err := r.touch(ctx, l); err != nil {
+		if err := r.ping(ctx, l); err != nil {
 			return err
 		}
-		l.proven.Store(true)
+		l.attached.Store(true)
 	}
 
 	n := 1
-	if r.wary {
-		r.wary, n = false, peekPage
+	if r.peekFirst {
+		r.peekFirst, n = false, peekPage
 	}
 
 	_, err := r.peek(ctx, l, 0, n)
 	switch FaultOf(err) {
 	case brokerfault.None, brokerfault.Panic: // a message that makes the client panic was an answer, too
-		if r.blind.looks == 1 {
-			r.isolateUntil = r.blind.isolated
+		if r.peekFailure.count == 1 {
+			r.isolateUntil = r.peekFailure.isolated
 		}
-		r.blind = peekFailure{}
+		r.peekFailure = peekFailure{}
 		return nil
 	case brokerfault.Canceled:
 		// Leftover credit would draw the suspect and its neighbours again, so check on a new link.
 		if n > 1 && r.withdrawCredit() {
-			r.wary = true
+			r.peekFirst = true
 			return nil
 		}
-		if ctx.Err() == nil && r.touch(ctx, l) == nil {
+		if ctx.Err() == nil && r.ping(ctx, l) == nil {
 			r.unreadable()
 			return nil
 		}
@@ -75,11 +75,11 @@ func (r *Receiver) contact(ctx context.Context, l *Link) error {
 	return err
 }
 
-// touch tries to renew a nonexistent lock.
-func (r *Receiver) touch(ctx context.Context, l *Link) error {
+// ping tries to renew a nonexistent lock.
+func (r *Receiver) ping(ctx context.Context, l *Link) error {
 	timeout := peekTimeout
-	if l.proven.Load() {
-		timeout = touchTimeout
+	if l.attached.Load() {
+		timeout = pingTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -94,31 +94,31 @@ func (r *Receiver) touch(ctx context.Context, l *Link) error {
 
 // reached records that the queue is reachable.
 func (r *Receiver) reached(l *Link) {
-	l.proven.Store(true)
+	l.attached.Store(true)
 	l.contacted = time.Now()
 	r.contacted = l.contacted
-	r.config.Notify(Notice{Kind: Reached})
+	r.config.Notify(Notice{Kind: Reachable})
 }
 
 const (
-	// blindTime is how long peeking is suspended after it fails on a reachable queue. doubtTime
+	// peekSuspension is how long peeking is suspended after it fails on a reachable queue. firstPeekSuspension
 	// applies to the first failure, since the broker may have recovered between the peek and the
 	// reachability check.
-	blindTime = 10 * time.Minute
-	doubtTime = 15 * time.Second
-	// touchTimeout limits the reachability check after a failed peek. An undecodable message drops
+	peekSuspension      = 10 * time.Minute
+	firstPeekSuspension = 15 * time.Second
+	// pingTimeout limits the reachability check after a failed peek. An undecodable message drops
 	// the client's connection, and it waits up to 5.2 s before reconnecting.
-	touchTimeout = 8 * time.Second
-	// shortStay is the link lifetime up to which a loss is attributed to a flapping broker rather
+	pingTimeout = 8 * time.Second
+	// flapLifetime is the link lifetime up to which a loss is attributed to a flapping broker rather
 	// than to a message.
-	shortStay = 5 * time.Second
+	flapLifetime = 5 * time.Second
 )
 
 // peekFailure records that peeking fails on a reachable queue, so silence proves nothing. Known
 // causes are messages with property types that the client cannot decode, and some partitioned
 // queues.
 type peekFailure struct {
-	looks int // that failed in a row although the queue answers
+	count int // that failed in a row although the queue answers
 	until time.Time
 	// isolated is until when messages were received one at a time for another reason.
 	isolated time.Time
@@ -126,24 +126,24 @@ type peekFailure struct {
 
 // now reports whether peeking is suspended, and over whether the suspension has ended.
 func (b peekFailure) now() bool  { return time.Now().Before(b.until) }
-func (b peekFailure) over() bool { return b.looks > 0 && !b.now() }
+func (b peekFailure) over() bool { return b.count > 0 && !b.now() }
 
 // unreadable records that peeking fails on a reachable queue. A message that breaks a peek also
 // breaks a receive: the client loses its connection and the rest of the batch.
 func (r *Receiver) unreadable() {
-	if r.blind.looks++; r.blind.looks == 1 {
-		r.blind.isolated = r.isolateUntil
+	if r.peekFailure.count++; r.peekFailure.count == 1 {
+		r.peekFailure.isolated = r.isolateUntil
 	}
 
 	now := time.Now()
 	r.isolateUntil = now.Add(r.isolation())
-	if r.blind.looks == 1 {
-		r.blind.until = now.Add(doubtTime)
+	if r.peekFailure.count == 1 {
+		r.peekFailure.until = now.Add(firstPeekSuspension)
 		return
 	}
 
-	r.blind.until = now.Add(blindTime)
-	if r.blind.looks > 2 {
+	r.peekFailure.until = now.Add(peekSuspension)
+	if r.peekFailure.count > 2 {
 		return
 	}
 
@@ -156,15 +156,15 @@ func (r *Receiver) unreadable() {
 	)
 }
 
-// lostEarly records that a receive call lost its link before any message arrived. That is usually
+// linkLost records that a receive call lost its link before any message arrived. That is usually
 // routine, but may be due to an undecodable message, so a peek precedes the next call. It reports
 // whether such a message is already known, in which case the broker is not at fault.
-func (r *Receiver) lostEarly(begun time.Time) bool {
-	r.wary = true
-	if r.blind.looks == 0 {
+func (r *Receiver) linkLost(begun time.Time) bool {
+	r.peekFirst = true
+	if r.peekFailure.count == 0 {
 		return false
 	}
 	now := time.Now()
 	r.isolateUntil = now.Add(r.isolation())
-	return now.Sub(begun) > shortStay
+	return now.Sub(begun) > flapLifetime
 }

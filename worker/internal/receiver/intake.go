@@ -10,7 +10,7 @@ import (
 
 const (
 	// maxTransit limits a batch's transfer time, regardless of the lock duration. Renewal and
-	// settlement responses queue behind the batch, and time out after [OneTry].
+	// settlement responses queue behind the batch, and time out after [AttemptTimeout].
 	maxTransit = 2 * time.Second
 	// minRate is the rate, in bytes per second, below which an aged lock is attributed to clock
 	// skew rather than low bandwidth.
@@ -29,26 +29,26 @@ const (
 // old on arrival. An aged lock immediately lowers the limit to fit; a batch of fresh locks doubles
 // it until it is lifted. It does no I/O and is safe for concurrent use.
 type intake struct {
-	lock time.Duration
-	most int // the number of slots
+	lock     time.Duration
+	maxBatch int // the number of slots
 
 	mu       sync.Mutex
 	limit    int // 0 while nothing is limited
 	arrivals []arrival
-	// full is how much of a lock a message has at most when it is sent. It is less than configured
+	// fullLock is how much of a lock a message has at most when it is sent. It is less than configured
 	// when the lock of the queue is shorter, or our clock is ahead.
-	full    time.Duration
-	learned time.Time
+	fullLock time.Duration
+	learned  time.Time
 	// slow is when an aged lock last arrived, and slowSize the message size then, in bytes.
 	slow     time.Time
 	slowSize int
 	// inTime counts messages that arrived fresh since the limit changed.
 	inTime int
 	// alone is true if a single message saturates the connection.
-	alone   bool
-	last    time.Time // when messages last arrived
-	lowered time.Time
-	told    bool
+	alone    bool
+	last     time.Time // when messages last arrived
+	lowered  time.Time
+	reported bool
 }
 
 // An arrival describes the result of one receive call.
@@ -60,26 +60,26 @@ type arrival struct {
 // A batch describes the messages received and those still in transit.
 type batch struct {
 	arrival
-	left  time.Duration // of the lock that is nearest to its end, by the broker's clock
-	asked time.Time     // when it was asked for at the earliest
-	out   int           // messages asked for that have not come
+	left      time.Duration // of the lock that is nearest to its end, by the broker's clock
+	requested time.Time     // when it was asked for at the earliest
+	inTransit int           // messages asked for that have not come
 }
 
-func newIntake(lock time.Duration, most int) *intake {
-	return &intake{lock: lock, most: most, full: lock}
+func newIntake(lock time.Duration, maxBatch int) *intake {
+	return &intake{lock: lock, maxBatch: maxBatch, fullLock: lock}
 }
 
 // arrived records a batch. withdraw is true if messages in transit would arrive with expired or
 // nearly expired locks. news describes a new incident.
-func (i *intake) arrived(b batch) (withdraw bool, news string) {
+func (i *intake) arrived(b batch) (withdraw bool, warning string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 
 	if b.at.Sub(i.learned) > relearnLock {
-		i.full, i.learned = i.lock, b.at
+		i.fullLock, i.learned = i.lock, b.at
 	}
-	if possible := b.left + b.at.Sub(b.asked); possible < i.full { // a message was not sent before it was asked for
-		i.full, i.learned = max(possible, time.Second), b.at
+	if possible := b.left + b.at.Sub(b.requested); possible < i.fullLock { // a message was not sent before it was asked for
+		i.fullLock, i.learned = max(possible, time.Second), b.at
 	}
 
 	i.last = b.at
@@ -88,14 +88,14 @@ func (i *intake) arrived(b batch) (withdraw bool, news string) {
 		i.arrivals = i.arrivals[1:]
 	}
 
-	age := max(i.full-b.left, 0)
+	age := max(i.fullLock-b.left, 0)
 	i.alone = false
 	switch {
-	case age > min(i.full/4, maxTransit):
+	case age > min(i.fullLock/4, maxTransit):
 		if size, rate := i.rateLocked(b.at, age); rate >= minRate {
-			return i.oldLocked(b, age, size, rate)
+			return i.lowerLocked(b, age, size, rate)
 		}
-	case age <= min(i.full/8, maxTransit/2) && i.limit > 0 && (b.size >= i.slowSize/2 || b.at.Sub(i.slow) > slowMemory):
+	case age <= min(i.fullLock/8, maxTransit/2) && i.limit > 0 && (b.size >= i.slowSize/2 || b.at.Sub(i.slow) > slowMemory):
 		// The first of those that were asked for together is always fresh; all of them must be.
 		if i.inTime += b.count; i.inTime >= 2*i.limit-1 {
 			i.raiseLocked()
@@ -115,23 +115,23 @@ func (i *intake) rateLocked(now time.Time, age time.Duration) (size int, rate fl
 	return total / max(count, 1), float64(total) / max(age, time.Millisecond).Seconds()
 }
 
-// oldLocked lowers the limit to the number of messages that can arrive in time.
-func (i *intake) oldLocked(b batch, age time.Duration, size int, rate float64) (withdraw bool, news string) {
-	fits := int(rate * min(i.full/8, maxTransit/2).Seconds() / float64(max(size, 1)))
+// lowerLocked lowers the limit to the number of messages that can arrive in time.
+func (i *intake) lowerLocked(b batch, age time.Duration, size int, rate float64) (withdraw bool, warning string) {
+	fits := int(rate * min(i.fullLock/8, maxTransit/2).Seconds() / float64(max(size, 1)))
 	now := i.limit
 	if now == 0 {
-		now = i.most
+		now = i.maxBatch
 	}
 
-	i.alone = b.count+b.out <= 1
+	i.alone = b.count+b.inTransit <= 1
 	i.limit = max(min(fits, now/2), 1)
 	i.inTime = 0
 	i.slow = b.at
 	i.slowSize = size
 	i.lowered = b.at
-	last := age + time.Duration(float64(b.out*size)/rate*float64(time.Second))
-	if !i.told {
-		news = fmt.Sprintf(
+	last := age + time.Duration(float64(b.inTransit*size)/rate*float64(time.Second))
+	if !i.reported {
+		warning = fmt.Sprintf(
 			"a lock of %v arrives with %v left: messages of %d bytes come at %.0f bytes a second. %d are asked for at once. "+
 				"Use a longer lock duration, a lower concurrency, smaller messages or a wider line",
 			i.lock,
@@ -140,16 +140,16 @@ func (i *intake) oldLocked(b batch, age time.Duration, size int, rate float64) (
 			rate,
 			i.limit,
 		)
-		i.told = true
+		i.reported = true
 	}
 
-	return b.out > 0 && last > i.full*3/4, news
+	return b.inTransit > 0 && last > i.fullLock*3/4, warning
 }
 
 func (i *intake) raiseLocked() {
 	i.inTime = 0
-	if i.limit *= 2; i.limit >= i.most {
-		i.limit, i.told = 0, false
+	if i.limit *= 2; i.limit >= i.maxBatch {
+		i.limit, i.reported = 0, false
 	}
 }
 
@@ -162,7 +162,7 @@ func (i *intake) lost(received, now time.Time) {
 		return
 	}
 	if i.limit == 0 {
-		i.limit = i.most
+		i.limit = i.maxBatch
 	}
 	i.limit = max(i.limit/2, 1)
 	i.inTime = 0
@@ -173,39 +173,39 @@ func (i *intake) lost(received, now time.Time) {
 // room returns how many of n messages may be requested, or how long to wait. While one message
 // saturates the connection, the next is requested only after it is settled or half its lock has
 // passed, because its renewals would queue behind the next transfer.
-func (i *intake) room(n, inFlight int, now time.Time) (most int, wait time.Duration) {
+func (i *intake) room(n, inFlight int, now time.Time) (maxBatch int, wait time.Duration) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.limit == 0 {
 		return n, 0
 	}
-	if wait := i.last.Add(i.full / 2).Sub(now); i.alone && inFlight > 0 && wait > 0 {
+	if wait := i.last.Add(i.fullLock / 2).Sub(now); i.alone && inFlight > 0 && wait > 0 {
 		return 0, wait
 	}
 	return min(n, i.limit), 0
 }
 
-// thin reports whether bandwidth is known to be low, so large optional requests should be skipped.
-func (i *intake) thin() bool {
+// lowBandwidth reports whether bandwidth is known to be low, so large optional requests should be skipped.
+func (i *intake) lowBandwidth() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.limit > 0
 }
 
-// weigh reports a batch to the intake, and withdraws link credit if messages in transit would
+// measureBatch reports a batch to the intake, and withdraws link credit if messages in transit would
 // arrive with expired locks. It runs before processing starts, so processing uses the new
 // connection.
-func (r *Receiver) weigh(messages []*azservicebus.ReceivedMessage, l *Link) {
+func (r *Receiver) measureBatch(messages []*azservicebus.ReceivedMessage, l *Link) {
 	if len(messages) == 0 {
 		return
 	}
 
 	now := time.Now()
 	b := batch{
-		arrival: arrival{at: now, count: len(messages)},
-		left:    r.config.LockDuration,
-		asked:   l.asked,
-		out:     l.credit,
+		arrival:   arrival{at: now, count: len(messages)},
+		left:      r.config.LockDuration,
+		requested: l.requested,
+		inTransit: l.credit,
 	}
 	for _, m := range messages {
 		b.size += sizeOf(m)
@@ -214,12 +214,12 @@ func (r *Receiver) weigh(messages []*azservicebus.ReceivedMessage, l *Link) {
 		}
 	}
 
-	withdraw, news := r.intake.arrived(b)
-	if news != "" {
-		r.config.Notify(Notice{Kind: ThinLine, Detail: news})
+	withdraw, warning := r.intake.arrived(b)
+	if warning != "" {
+		r.config.Notify(Notice{Kind: LowBandwidth, Detail: warning})
 	}
 	if withdraw {
-		l.flooded = true
+		l.saturated = true
 		r.withdrawCredit()
 	}
 }

@@ -18,12 +18,12 @@ const (
 	// closeTimeout bounds the closing of a client that is given up. The SDK may wait a minute for a
 	// peer that is gone.
 	closeTimeout = 5 * time.Second
-	// floodedCloseTimeout is shorter, because messages in transit take bandwidth from the next
+	// saturatedCloseTimeout is shorter, because messages in transit take bandwidth from the next
 	// client until the connection closes.
-	floodedCloseTimeout = 500 * time.Millisecond
-	// quietTime is how long calls on a retired link may run before it is closed anyway.
-	quietTime = peekTimeout
-	quietPoll = 10 * time.Millisecond
+	saturatedCloseTimeout = 500 * time.Millisecond
+	// retireTimeout is how long calls on a retired link may run before it is closed anyway.
+	retireTimeout = peekTimeout
+	retirePoll    = 10 * time.Millisecond
 )
 
 // ErrClosed is returned when the connection is closed because the worker stops.
@@ -39,8 +39,8 @@ type Link struct {
 	client Client
 	// retired is closed when the link is given up, and closed when its client is closed, too.
 	retired, closed chan struct{}
-	// proven is true once a call has succeeded, so the client's links are attached.
-	proven atomic.Bool
+	// attached is true once a call has succeeded, so the client's links are attached.
+	attached atomic.Bool
 	// setup is held by the one call that sets the links up, while the link is not proven.
 	setup chan struct{}
 	// failures counts consecutive failures on the management link.
@@ -51,11 +51,11 @@ type Link struct {
 	pool *supervise.Pool
 	// credit is the outstanding link credit. Only the Run goroutine uses it.
 	credit int
-	// asked is when the oldest outstanding credit was issued. Only the Run goroutine uses it.
-	asked time.Time
-	// flooded is true if inbound messages saturate the connection, so closing must not wait for a
+	// requested is when the oldest outstanding credit was issued. Only the Run goroutine uses it.
+	requested time.Time
+	// saturated is true if inbound messages saturate the connection, so closing must not wait for a
 	// response. Only the Run goroutine sets it, before retiring the link.
-	flooded bool
+	saturated bool
 	// contacted is when the queue last responded. Only the Run goroutine uses it.
 	contacted time.Time
 }
@@ -71,22 +71,22 @@ func NewLink(c Client, p *supervise.Pool) *Link {
 	}
 }
 
-// Proven reports whether a call has succeeded, so that the connection is set up.
-func (l *Link) Proven() bool { return l.proven.Load() }
+// Attached reports whether a call has succeeded, so that the connection is set up.
+func (l *Link) Attached() bool { return l.attached.Load() }
 
-// Worked records a success on the management link.
-func (l *Link) Worked() {
-	l.proven.Store(true)
+// Succeeded records a success on the management link.
+func (l *Link) Succeeded() {
+	l.attached.Store(true)
 	l.failures.Store(0)
 }
 
 // Call makes a client call other than a receive. Calls are serialised until the link is proven,
 // because the client blocks other calls while attaching and ignores their contexts.
 func (l *Link) Call(ctx context.Context, grace time.Duration, f func(context.Context, Client) error) error {
-	if !l.proven.Load() {
+	if !l.attached.Load() {
 		select {
 		case l.setup <- struct{}{}:
-			if l.proven.Load() { // by the call that was waited for
+			if l.attached.Load() { // by the call that was waited for
 				<-l.setup
 			} else {
 				defer func() { <-l.setup }()
@@ -154,12 +154,12 @@ func (r *Receiver) retire(l *Link) bool {
 		defer close(l.closed)
 		// The client does not close under a call that sets links up, and the calls end by
 		// themselves.
-		for end := time.Now().Add(quietTime); l.calls.Load() > 0 && time.Now().Before(end); {
-			backoff.Sleep(context.Background(), quietPoll)
+		for end := time.Now().Add(retireTimeout); l.calls.Load() > 0 && time.Now().Before(end); {
+			backoff.Sleep(context.Background(), retirePoll)
 		}
 		timeout := closeTimeout
-		if l.flooded {
-			timeout = floodedCloseTimeout
+		if l.saturated {
+			timeout = saturatedCloseTimeout
 		}
 		r.closeClient(l.client, timeout)
 	}()
@@ -201,10 +201,10 @@ func (r *Receiver) closeClient(c Client, timeout time.Duration) {
 	_ = supervise.Do(ctx, nil, r.config.Stuck, c.Close)
 }
 
-// OneTry is the timeout for a call on attached links. After at least 3.2 s the client resets the
+// AttemptTimeout is the timeout for a call on attached links. After at least 3.2 s the client resets the
 // connection and retries, and a retried settlement mistakes the local "already settled" flag for
 // success. With a shorter timeout there is one attempt, and nil means that the broker confirmed it.
-const OneTry = 3 * time.Second
+const AttemptTimeout = 3 * time.Second
 
 // WallUntil is the time from now to the broker's t. Now has a monotonic reading that t lacks, so it
 // is by the wall clock.

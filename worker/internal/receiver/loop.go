@@ -17,15 +17,15 @@ import (
 // before the failure counts as persistent.
 const maxReceiveFailures = 2
 
-// A reception is how a receive call ended.
-type reception int
+// A receiveOutcome is how a receive call ended.
+type receiveOutcome int
 
 const (
-	receivedSome  reception = iota // messages came
-	waitedInFull                   // the whole wait passed and none came
-	cameBackEarly                  // no message, no error, and the wait had not passed
-	interrupted                    // we ended it ourselves
-	receiveFailed                  // it returned an error, panicked or did not return
+	receivedSome  receiveOutcome = iota // messages came
+	timedOut                            // the whole wait passed and none came
+	returnedEarly                       // no message, no error, and the wait had not passed
+	interrupted                         // we ended it ourselves
+	receiveFailed                       // it returned an error, panicked or did not return
 )
 
 // Run receives until ctx is done and passes each batch to start immediately. It never requests more
@@ -48,36 +48,36 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 			continue // the broker was only asked whether it is there
 		}
 
-		begun, how := time.Now(), receiveFailed
+		begun, outcome := time.Now(), receiveFailed
 		if err == nil {
-			how, err = r.receive(ctx, start, l, r.isolated(n)) // prepare may have begun an isolation
+			outcome, err = r.receive(ctx, start, l, r.isolated(n)) // prepare may have begun an isolation
 		}
 
-		switch how {
+		switch outcome {
 		case receivedSome:
 			failures, r.recheck, r.suspicion = 0, false, suspicion{}
 			r.config.Notify(Notice{Kind: Arrived})
 			continue
-		case waitedInFull:
+		case timedOut:
 			failures = 0
 			r.silence(ctx, l)
 			continue
 		case interrupted:
 			continue
-		case cameBackEarly:
-			if r.lostEarly(begun) {
+		case returnedEarly:
+			if r.linkLost(begun) {
 				failures = 0
 			}
 		}
 
-		failures = r.trouble(ctx, l, failures, err)
+		failures = r.handleFailure(ctx, l, failures, err)
 	}
 }
 
 // room returns how many messages may be requested. If only low bandwidth prevents a request, wait
 // is the delay until the next.
 func (r *Receiver) room() (n int, wait time.Duration) {
-	return r.intake.room(r.isolated(r.config.Room()), r.config.InProcess(), time.Now())
+	return r.intake.room(r.isolated(r.config.Room()), r.config.InFlight(), time.Now())
 }
 
 // isolated limits a batch to one message while an undecodable one may be in the queue.
@@ -127,14 +127,14 @@ func (r *Receiver) idle(ctx context.Context) (overdue bool) {
 // peeks periodically on attached links: while no lock needs renewal, nothing else detects a broken
 // management link, on which the client busy-loops.
 func (r *Receiver) prepare(ctx context.Context, l *Link) error {
-	stood := l.proven.Load()
-	if stood && !r.wary && (r.blind.looks == 0 || r.blind.now()) && time.Since(l.contacted) < r.config.Silence {
+	wasAttached := l.attached.Load()
+	if wasAttached && !r.peekFirst && (r.peekFailure.count == 0 || r.peekFailure.now()) && time.Since(l.contacted) < r.config.Silence {
 		return nil
 	}
 
-	err := r.reportingSilence(func() error {
+	err := r.reportIfSlow(func() error {
 		err := r.contact(ctx, l)
-		if err != nil && stood && FaultOf(err) != brokerfault.Canceled {
+		if err != nil && wasAttached && FaultOf(err) != brokerfault.Canceled {
 			err = r.contact(ctx, l)
 		}
 		return err
@@ -145,16 +145,16 @@ func (r *Receiver) prepare(ctx context.Context, l *Link) error {
 		return nil // the worker stops, and receives no more
 	case err == nil:
 		r.reached(l)
-	case stood:
+	case wasAttached:
 		r.replace(l, ReplacedNoAnswer, err)
 	}
 
 	return err
 }
 
-// trouble handles a failed or stuck receive call, backs off if needed, and returns the updated
+// handleFailure handles a failed or stuck receive call, backs off if needed, and returns the updated
 // count of consecutive failures.
-func (r *Receiver) trouble(ctx context.Context, l *Link, failures int, err error) int {
+func (r *Receiver) handleFailure(ctx context.Context, l *Link, failures int, err error) int {
 	fault := FaultOf(err)
 	if fault == brokerfault.Panic {
 		// The culprit is locked with the rest, so the next call has another message. No reason to
@@ -164,7 +164,7 @@ func (r *Receiver) trouble(ctx context.Context, l *Link, failures int, err error
 	}
 
 	failures++
-	r.distrust(l, failures, fault, err)
+	r.replaceIfBroken(l, failures, fault, err)
 	if fault != brokerfault.None || failures >= maxReceiveFailures { // a lost link is normal now and then
 		backoff.Sleep(ctx, Backoff().Wait(failures-1))
 	}
@@ -177,13 +177,13 @@ func (r *Receiver) trouble(ctx context.Context, l *Link, failures int, err error
 // dead-letters it.
 func (r *Receiver) isolate(err error) {
 	r.isolateUntil = time.Now().Add(r.isolation())
-	r.blind.isolated = r.isolateUntil // a good look after one that failed does not lift this
+	r.peekFailure.isolated = r.isolateUntil // a good look after one that failed does not lift this
 	r.config.Notify(Notice{Kind: Panicked, Reason: ReplacedPanic, Detail: brokerfault.Panic.Advice(), Err: err})
 }
 
-// distrust retires a link that is unlikely to recover, and sends a notice if the broker is
+// replaceIfBroken retires a link that is unlikely to recover, and sends a notice if the broker is
 // unavailable.
-func (r *Receiver) distrust(l *Link, failures int, fault brokerfault.Fault, err error) {
+func (r *Receiver) replaceIfBroken(l *Link, failures int, fault brokerfault.Fault, err error) {
 	switch {
 	case fault == brokerfault.Panic:
 		r.replace(l, ReplacedPanic, err)
@@ -198,7 +198,7 @@ func (r *Receiver) distrust(l *Link, failures int, fault brokerfault.Fault, err 
 		if fault == brokerfault.None {
 			fault = brokerfault.Connection
 		}
-		r.config.Notify(Notice{Kind: Unreached, Detail: brokerfault.Explain(fault, err)})
+		r.config.Notify(Notice{Kind: Unreachable, Detail: brokerfault.Explain(fault, err)})
 	}
 }
 
@@ -218,22 +218,22 @@ func (r *Receiver) receive(
 	start func([]*azservicebus.ReceivedMessage, *Link),
 	l *Link,
 	n int,
-) (reception, error) {
+) (receiveOutcome, error) {
 	if ctx.Err() != nil {
 		return interrupted, nil // a call would issue credit all the same
 	}
 
-	patience := r.config.Silence
+	timeout := r.config.Silence
 	if r.recheck {
-		patience = min(recheckAfter, patience)
+		timeout = min(recheckAfter, timeout)
 	}
 
 	r.last = l
 	if l.credit == 0 {
-		l.asked = time.Now()
+		l.requested = time.Now()
 	}
 
-	rctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	rctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 
 	done := make(chan struct{})
@@ -261,21 +261,21 @@ func (r *Receiver) receive(
 	)
 
 	l.credit = max(n, l.credit) - len(messages)
-	r.weigh(messages, l)
+	r.measureBatch(messages, l)
 	start(messages, l)
 	switch {
 	case len(messages) > 0:
-		l.proven.Store(true)
+		l.attached.Store(true)
 		// A redelivered message may have shared a batch with an undecodable one. That is the only
 		// sign of a link lost partway through a batch.
-		again := slices.ContainsFunc(messages,
+		redelivered := slices.ContainsFunc(messages,
 			func(m *azservicebus.ReceivedMessage) bool { return m.DeliveryCount > 1 })
-		r.wary = again && time.Since(l.contacted) > r.config.LockDuration/4
+		r.peekFirst = redelivered && time.Since(l.contacted) > r.config.LockDuration/4
 		return receivedSome, nil
 	case FaultOf(err) == brokerfault.Stuck, FaultOf(err) == brokerfault.Panic:
 		return receiveFailed, err
 	case rctx.Err() == context.DeadlineExceeded:
-		return waitedInFull, nil
+		return timedOut, nil
 	case rctx.Err() != nil:
 		return interrupted, nil
 	case err != nil:
@@ -287,7 +287,7 @@ func (r *Receiver) receive(
 	// earlier messages can no longer be settled through their original objects anyway, and a broken
 	// receiver busy-loops between calls.
 	r.replace(l, ReplacedLost, nil)
-	return cameBackEarly, nil
+	return returnedEarly, nil
 }
 
 // interrupt cancels a receive call on shutdown, when the link is retired, or when capacity drops

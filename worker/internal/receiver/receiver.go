@@ -47,10 +47,10 @@ type Config struct {
 	Room    func() int
 	Changed func() <-chan struct{}
 	Freed   <-chan struct{}
-	// InProcess returns the number of messages in flight, and Has reports whether a sequence number
+	// InFlight returns the number of messages in flight, and Has reports whether a sequence number
 	// is among them.
-	InProcess func() int
-	Has       func(sequence int64) bool
+	InFlight func() int
+	Has      func(sequence int64) bool
 	// Late abandons messages from a receive call that returned too late.
 	Late func([]*azservicebus.ReceivedMessage)
 	// Peeked is shown every page that is peeked. It may be nil.
@@ -75,8 +75,8 @@ type Receiver struct {
 	// The rest is for the goroutine of Run only.
 	last         *Link // the link of the last receive call
 	isolateUntil time.Time
-	blind        peekFailure
-	wary         bool      // messages came again, or a link was lost: the queue is looked at before the next call
+	peekFailure  peekFailure
+	peekFirst    bool      // messages came again, or a link was lost: the queue is looked at before the next call
 	contacted    time.Time // when the queue was last seen to answer
 	recheck      bool      // a message was seen waiting, and gets a moment to arrive
 	suspicion    suspicion
@@ -135,12 +135,12 @@ type NoticeKind int
 const (
 	// Arrived: messages arrived, so the receiver works.
 	Arrived NoticeKind = iota + 1
-	// Reached: the queue is reachable.
-	Reached
-	// Unreached: the broker is unreachable or rejects requests. Detail suggests a fix.
-	Unreached
-	// Deaf: the queue has messages but none arrives. Detail suggests a fix.
-	Deaf
+	// Reachable: the queue is reachable.
+	Reachable
+	// Unreachable: the broker is unreachable or rejects requests. Detail suggests a fix.
+	Unreachable
+	// Stalled: the queue has messages but none arrives. Detail suggests a fix.
+	Stalled
 	// NoneWaiting: no message waits in the queue.
 	NoneWaiting
 	// Replaced: the link was replaced. Reason is set.
@@ -149,9 +149,9 @@ const (
 	Panicked
 	// Unreadable: the queue is reachable but peeking fails.
 	Unreadable
-	// ThinLine: low bandwidth ages locks in transit, so batches are reduced. Detail gives the lock,
+	// LowBandwidth: low bandwidth ages locks in transit, so batches are reduced. Detail gives the lock,
 	// size and bandwidth.
-	ThinLine
+	LowBandwidth
 )
 
 // A Notice is one thing that happened to the receiver.

@@ -46,18 +46,18 @@ type suspicion struct {
 
 // A finding is the action to take on a silent receiver.
 type finding struct {
-	replace  string // why the receiver is to be given up, or ""
-	deaf     bool   // not ready: messages wait and none arrives
-	noAnswer bool   // not ready: the broker does not answer
+	replace     string // why the receiver is to be given up, or ""
+	stalled     bool   // not ready: messages wait and none arrives
+	unreachable bool   // not ready: the broker does not answer
 }
 
 // judge adds a peekResult, confirmed by a second peek, to the suspicion. It is a pure function. A
 // waiting message may be locked by another replica, so it only triggers a cheap receiver
 // replacement, at growing intervals. A stall is proven when a message waits longer than any replica
 // may hold it. A message whose delivery count rose has reached a receiver.
-func (s suspicion) judge(now time.Time, seen peekResult, deafAfter time.Duration) (suspicion, finding) {
+func (s suspicion) judge(now time.Time, seen peekResult, stalledAfter time.Duration) (suspicion, finding) {
 	if seen.failed {
-		return s, finding{noAnswer: true, replace: ReplacedNoAnswer}
+		return s, finding{unreachable: true, replace: ReplacedNoAnswer}
 	}
 	if seen.waiting == 0 {
 		return suspicion{}, finding{}
@@ -71,7 +71,7 @@ func (s suspicion) judge(now time.Time, seen peekResult, deafAfter time.Duration
 		s.since = now
 	}
 
-	f := finding{deaf: now.Sub(s.since) >= deafAfter}
+	f := finding{stalled: now.Sub(s.since) >= stalledAfter}
 	if !now.Before(s.next) {
 		f.replace = ReplacedSilent
 		s.next = now.Add(backoff.Policy{Base: time.Minute, Max: 15 * time.Minute}.Bound(s.replaced))
@@ -85,26 +85,26 @@ func (s suspicion) judge(now time.Time, seen peekResult, deafAfter time.Duration
 // the receive goroutine between calls, because a concurrent receive could block the peek. Every
 // client call has an externally enforced timeout, so that goroutine cannot hang.
 func (r *Receiver) silence(ctx context.Context, l *Link) {
-	if r.blind.now() {
+	if r.peekFailure.now() {
 		return
 	}
 
 	var seen peekResult
-	touched := r.reportingSilence(func() error {
-		seen = r.look(ctx, l)
+	pingErr := r.reportIfSlow(func() error {
+		seen = r.scan(ctx, l)
 		if seen.failed {
-			seen = r.look(ctx, l)
+			seen = r.scan(ctx, l)
 		}
 		if !seen.failed || ctx.Err() != nil || !r.Uses(l) {
 			return nil
 		}
-		return r.touch(ctx, l)
+		return r.ping(ctx, l)
 	})
 	if ctx.Err() != nil || !r.Uses(l) {
 		return
 	}
 
-	if seen.failed && touched == nil {
+	if seen.failed && pingErr == nil {
 		r.unreadable()
 		r.reached(l)
 		return
@@ -115,16 +115,16 @@ func (r *Receiver) silence(ctx context.Context, l *Link) {
 	}
 
 	r.recheck = false
-	s, f := r.suspicion.judge(time.Now(), seen, r.deafAfter(seen))
+	s, f := r.suspicion.judge(time.Now(), seen, r.stalledAfter(seen))
 	r.suspicion = s
 	switch {
-	case f.noAnswer:
+	case f.unreachable:
 		r.config.Notify(
-			Notice{Kind: Unreached, Detail: "the queue cannot be looked at. " + brokerfault.Connection.Advice()})
-	case f.deaf:
+			Notice{Kind: Unreachable, Detail: "the queue cannot be looked at. " + brokerfault.Connection.Advice()})
+	case f.stalled:
 		r.config.Notify(
 			Notice{
-				Kind:   Deaf,
+				Kind:   Stalled,
 				Detail: "messages wait in the queue and none arrives, although the receiver was replaced. Look at the state of the namespace, and restart the worker if other workers receive",
 			},
 		)
@@ -132,7 +132,7 @@ func (r *Receiver) silence(ctx context.Context, l *Link) {
 		r.config.Notify(Notice{Kind: NoneWaiting})
 	}
 
-	if !f.noAnswer {
+	if !f.unreachable {
 		r.reached(l)
 	}
 	if f.replace != "" {
@@ -140,14 +140,14 @@ func (r *Receiver) silence(ctx context.Context, l *Link) {
 	}
 }
 
-// deafAfter is how long the message that was seen may wait. Another replica may hold it for a
+// stalledAfter is how long the message that was seen may wait. Another replica may hold it for a
 // handler that asked for a later retry, at each delivery for twice as long.
-func (r *Receiver) deafAfter(seen peekResult) time.Duration {
+func (r *Receiver) stalledAfter(seen peekResult) time.Duration {
 	return r.config.NotReceiving + r.config.HoldFor(seen.deliveries)
 }
 
-// look peeks from the head of the queue. A message that panics the client still counts.
-func (r *Receiver) look(ctx context.Context, l *Link) peekResult {
+// scan peeks from the head of the queue. A message that panics the client still counts.
+func (r *Receiver) scan(ctx context.Context, l *Link) peekResult {
 	from := int64(0)
 	for range peekPages {
 		page, err := r.peek(ctx, l, from, peekPage)
@@ -182,8 +182,8 @@ func (r *Receiver) peek(
 	n int,
 ) (page []*azservicebus.ReceivedMessage, err error) {
 	timeout := peekTimeout
-	if l.proven.Load() {
-		timeout = OneTry
+	if l.attached.Load() {
+		timeout = AttemptTimeout
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)

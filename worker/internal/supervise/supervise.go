@@ -60,7 +60,7 @@ func Stack(err error) string {
 	return ""
 }
 
-type answer[T any] struct {
+type result[T any] struct {
 	value T
 	err   error
 }
@@ -75,9 +75,9 @@ func Call[T any](
 	f func(context.Context) (T, error),
 	late func(T, error),
 ) (T, error) {
-	done := make(chan answer[T], 1) // takes the one answer, so that the call never waits for its caller
+	done := make(chan result[T], 1) // takes the one answer, so that the call never waits for its caller
 	p.Go(func() {
-		a := answer[T]{
+		a := result[T]{
 			err: &PanicError{Value: "runtime.Goexit was called"},
 		} // as testing.T.FailNow does, after which only what is deferred runs
 		defer func() {

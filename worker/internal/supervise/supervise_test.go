@@ -27,11 +27,11 @@ func TestACallThatDoesNotReturnIsLeft(t *testing.T) {
 }
 
 func TestTheResultOfACallIsReturned(t *testing.T) {
-	odd, closed := errors.New("odd"), NewPool()
+	errFailed, closed := errors.New("odd"), NewPool()
 	closed.Close()
-	n, err := Call(t.Context(), closed, time.Second, func(context.Context) (int, error) { return 7, odd }, nil)
+	n, err := Call(t.Context(), closed, time.Second, func(context.Context) (int, error) { return 7, errFailed }, nil)
 	require.Equal(t, 7, n)
-	require.ErrorIs(t, err, odd)
+	require.ErrorIs(t, err, errFailed)
 	_, err = Call(t.Context(), closed, time.Second, func(context.Context) (int, error) { panic("nil map") }, nil)
 	require.NotEmpty(t, Stack(err))
 	require.ErrorContains(t, err, "nil map")

@@ -57,7 +57,7 @@ func TestClaim_OperatorTakesOverDeadLetter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withClaims(t, worker.TakeOver, func(b *bank) {
 				b.write(setBalance("a", 0))
-				b.process("1", b.openAccount())
+				b.work(b.openAccount(), "1")
 				b.write(worker.Delete("a", ""))
 
 				// A failed reprocess leaves the claim with the operator.

@@ -151,7 +151,7 @@ func TestClaim_DoubtByHandlerResult(t *testing.T) {
 				if tt.doubt && tt.cause != worker.CauseRejected && tt.cause != worker.CauseInvalidEffects {
 					require.Equal(t, worker.CauseClaimExpired, r.Cause, "a person is to find out")
 					require.Equal(t, reason.ClaimExpired, r.Reason)
-					require.Contains(t, r.Detail, "find out")
+					require.Contains(t, r.Detail, "resolve the claim")
 				} else {
 					require.Equal(t, tt.cause, r.Cause)
 				}

@@ -97,7 +97,6 @@ func (p *Pipeline) Process(ctx context.Context, m *azservicebus.ReceivedMessage)
 // finish makes the only pass of a message that no worker will retry.
 func (p *Pipeline) finish(ctx context.Context, r *progress) {
 	p.pass(ctx, r, unguarded{})
-	r.deadLettered = r.deadLettered || decide(facts{cause: r.Cause, triesLeft: true}) == deadLetter
 	p.finalRelease(ctx, r)
 	p.send(ctx, r)
 

@@ -272,6 +272,10 @@ func (c *checker) checkSettlements() {
 
 func (c *checker) checkCommitted(t trace, earliest int) {
 	last := c.states[t.partition][t.settledIn]
+	if c.sessions { // later messages of the session must not affect the outcome
+		last = c.states[t.partition][min(t.commits[0], t.settledIn)]
+	}
+
 	switch {
 	case t.commits[0] <= earliest:
 		c.report("session out of order", "%v commits before an earlier message of its session", t.message)
@@ -408,10 +412,13 @@ func (c *checker) checkCalls() {
 		})
 
 		takeover := e.Op == opCallInDoubt && !c.intervene && (c.faulty() || retried && !withOperator)
-		if called[t.key] && !takeover {
+
+		_, step, _ := strings.Cut(e.Note, ": ")
+		call := t.key + " " + step
+		if called[call] && !takeover {
 			c.report("external call repeated", "event %d: %v", e.Seq, t.message)
 		}
-		called[t.key] = true
+		called[call] = true
 	}
 }
 

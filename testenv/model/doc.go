@@ -5,6 +5,9 @@
 // explain every write, settlement, outgoing message and external call, and every healthy message
 // must have finished in time.
 //
+// Three in ten scenarios focus on one kind of race: session order, crashes during external calls,
+// or a hot document.
+//
 // The emulators record the order of commits, so the test needs no search for a serial order: it
 // checks that this order is one.
 //

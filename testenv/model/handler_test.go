@@ -11,6 +11,12 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
+// The external calls.
+const (
+	charge = "charge"
+	notify = "notify"
+)
+
 // handler turns the generated routes into handlers as a user would write them, with no precautions
 // against concurrency.
 func (r *replica) handler() worker.Handler {
@@ -56,15 +62,15 @@ func (h generated) Handle(ctx context.Context, m worker.Message) (worker.Effects
 	}
 
 	// The amount passes through the step's result, so a wrong result shows in the documents.
-	once := func() (err error) {
-		body.Amount, err = worker.Once(ctx, m, "charge", func(context.Context) (int64, error) {
-			r.call(m)
+	once := func(step string) (err error) {
+		body.Amount, err = worker.Once(ctx, m, step, func(context.Context) (int64, error) {
+			r.call(m, step)
 			return body.Amount, nil
 		})
 		return err
 	}
-	if route.call == onceFirst {
-		if err := once(); err != nil {
+	if route.call == onceFirst || route.call == twoSteps {
+		if err := once(charge); err != nil {
 			return worker.Effects{}, err
 		}
 	}
@@ -87,9 +93,11 @@ func (h generated) Handle(ctx context.Context, m worker.Message) (worker.Effects
 
 	switch route.call {
 	case directCall, reconciledCall:
-		r.call(m)
+		r.call(m, charge)
 	case onceLast:
-		err = once()
+		err = once(charge)
+	case twoSteps:
+		err = once(notify)
 	}
 
 	return effectsOf(a, m, body.Amount, value, etags), err
@@ -117,7 +125,7 @@ func (r *replica) fail(f failure) error {
 }
 
 // call stands for a request to an external system that cannot deduplicate.
-func (r *replica) call(m worker.Message) {
+func (r *replica) call(m worker.Message, step string) {
 	if r.dead.Load() {
 		return
 	}
@@ -128,7 +136,8 @@ func (r *replica) call(m worker.Message) {
 		op = opCallInDoubt
 	}
 
-	r.log(op, m, fmt.Sprint("claim ", m.Claim.Attempt))
+	r.log(op, m, fmt.Sprintf("claim %d: %s", m.Claim.Attempt, step))
+	r.world.afterCall(r)
 	think()
 }
 

@@ -41,6 +41,7 @@ const (
 	reconciledCall callStyle = "call with a reconciler"
 	onceFirst      callStyle = "Once before the reads"
 	onceLast       callStyle = "Once before the commit"
+	twoSteps       callStyle = "Once before the reads and before the commit"
 )
 
 type rule struct {
@@ -188,14 +189,18 @@ func (d dice) route(f features) route {
 	return r
 }
 
+func (d dice) commitWithoutRecord() action {
+	w := oneOf(d, write{upsert, oneOf(d, accounts...)}, write{upsertVersion, view})
+
+	return action{verb: commit, writes: []write{w}, withoutRecord: true}
+}
+
 func (d dice) commit(f features, r route) action {
-	a := action{verb: commit}
 	if d.percent(12) {
-		a.withoutRecord = true
-		a.writes = []write{oneOf(d, write{upsert, oneOf(d, accounts...)}, write{upsertVersion, view})}
-		return a
+		return d.commitWithoutRecord()
 	}
 
+	a := action{verb: commit}
 	for _, id := range accounts {
 		if d.percent(25) || slices.Contains(r.reads, id) && d.percent(50) {
 			a.writes = append(a.writes, write{oneOf(d, upsert, upsert, upsert, replace, replace, remove), id})

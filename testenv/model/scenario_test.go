@@ -19,6 +19,10 @@ type scenario struct {
 	routes    []route
 	messages  []*message
 	incidents []incident
+
+	focus       focus
+	extraFaults []fault.Choice
+	fatalCalls  []int64 // the external calls, counted from 1, that kill their replica
 }
 
 type features struct {
@@ -133,6 +137,7 @@ func generate(seed uint64) *scenario {
 	}
 	s.messages = d.traffic(s)
 	s.incidents = d.incidents(s)
+	d.applyFocus(s)
 
 	return s
 }
@@ -223,7 +228,7 @@ func (d dice) incidents(s *scenario) []incident {
 
 // faults returns the faults that the emulators draw at random until recoveryTime.
 func (s *scenario) faults() []fault.Choice {
-	var choices []fault.Choice
+	choices := slices.Clone(s.extraFaults)
 	add := func(op string, phase fault.Phase, probability float64, a fault.Action) {
 		choices = append(choices, fault.Choice{Op: op, Phase: phase, Probability: probability, Action: a})
 	}
@@ -260,7 +265,7 @@ func (m *message) String() string {
 }
 
 func (s *scenario) String() string {
-	text := fmt.Sprintf("seed %d %+v\n", s.seed, s.features)
+	text := fmt.Sprintf("seed %d, focus %q, %+v\n", s.seed, s.focus, s.features)
 	for i, r := range s.routes {
 		text += fmt.Sprintf("  route%d: %v\n", i, r)
 	}

@@ -43,8 +43,11 @@ type world struct {
 	plan    *fault.Plan
 	history *history.Log
 
-	fleet     []*replica
-	started   int
+	fleetMu sync.Mutex
+	fleet   []*replica
+	started int
+
+	calls     atomic.Int64
 	running   sync.WaitGroup
 	storeDown atomic.Bool
 	called    sync.Map // the keys that the external system has seen
@@ -95,9 +98,12 @@ func (w *world) elapsed() time.Duration { return time.Since(w.start) }
 func (w *world) run() observation {
 	defer w.close()
 
+	w.fleetMu.Lock()
 	for range w.replicas {
 		w.fleet = append(w.fleet, w.startReplica())
 	}
+	w.fleetMu.Unlock()
+
 	for _, step := range w.timeline() {
 		time.Sleep(step.at - w.elapsed())
 		step.do()
@@ -165,7 +171,25 @@ func (w *world) store(partition int, id string) {
 	require.NoError(w.t, w.account.Seed(database, container, string(encode(d))))
 }
 
+// afterCall kills the replica that made an external call, if the scenario marks that call as fatal.
+func (w *world) afterCall(r *replica) {
+	if !slices.Contains(w.fatalCalls, w.calls.Add(1)) || w.elapsed() >= recoveryTime {
+		return
+	}
+
+	w.fleetMu.Lock()
+	target := slices.Index(w.fleet, r)
+	w.fleetMu.Unlock()
+
+	if target >= 0 { // otherwise it is already shutting down
+		w.cause(incident{kind: kill, target: target})
+	}
+}
+
 func (w *world) cause(i incident) {
+	w.fleetMu.Lock()
+	defer w.fleetMu.Unlock()
+
 	note := func(detail any) {
 		w.history.Add(history.Event{Op: opIncident, Note: fmt.Sprintf("%s: %v", i.kind, detail), Effect: true})
 	}
@@ -202,9 +226,11 @@ func (w *world) idle() bool {
 }
 
 func (w *world) close() {
+	w.fleetMu.Lock()
 	for _, r := range w.fleet {
 		r.stop()
 	}
+	w.fleetMu.Unlock()
 	w.running.Wait()
 
 	w.broker.Close()

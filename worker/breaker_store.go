@@ -47,15 +47,14 @@ func (r *progress) applyBlame(on breaker.Blame) {
 		r.Cause = CauseUnstorable
 		r.Reason = reason.NeverStorable
 		r.RetryAfter = 0
-		r.Detail = "The store commits other messages, and has failed on this one for a long time with answers that do not say why: " + r.Err.Error()
+		r.Detail = "The store has failed on this message for a long time while committing others. " +
+			"Check the message's size and content, then reprocess it. Last error: " + r.Err.Error()
 	}
 }
 
 // rejectedWriteError explains, for logs and health, why a rejected write counts as a store failure.
 func rejectedWriteError(err error) error {
-	return fmt.Errorf(
-		"the store refuses the write of a message while it answers probes, and has taken no other since: %w",
-		err)
+	return fmt.Errorf("the store passes health probes, but rejected a write and has accepted none since: %w", err)
 }
 
 // probe asks the store once, within the time that a commit has.
@@ -83,9 +82,11 @@ func (w *Worker) breakerChanged(c breaker.Change) {
 		return
 	}
 
-	cause, detail := CauseUnavailable, "the store cannot be used now. Nothing is received until it can; no message is lost"
+	cause := CauseUnavailable
+	detail := "the store is unavailable. Receiving is paused until it recovers; no message is lost"
 	if c.Misconfigured {
-		cause, detail = CauseMisconfigured, "nothing can be stored until somebody changes something"
+		cause = CauseMisconfigured
+		detail = "the store is misconfigured. Receiving is paused until an operator fixes it"
 	}
 	w.observe(Event{Kind: EventBreakerOpened, Cause: cause, Detail: detail, Err: c.Cause})
 

@@ -49,7 +49,7 @@ func TestAStoreThatRefusesEveryWriteAndAnswersProbesCondemnsNoMessage(t *testing
 				}
 
 				require.Empty(e, e.deadLetters())
-				require.ErrorContains(e, e.seen(worker.EventBreakerOpened)[0].Err, "refuses the write of a message while it answers probes")
+				require.ErrorContains(e, e.seen(worker.EventBreakerOpened)[0].Err, "passes health probes, but rejected a write")
 				e.store.Up()
 				e.await(time.Hour, "drained", e.drained)
 				require.Equal(e, n+1, e.mem.Len())

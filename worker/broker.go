@@ -78,7 +78,7 @@ func (b *sdkBroker) Open(ctx context.Context) (Receiver, error) {
 // newClient calls the client factory and checks that it returned a new client.
 func (b *sdkBroker) newClient() (*azservicebus.Client, error) {
 	if b.client == nil {
-		return nil, errors.New("NewBroker was given no function that makes clients")
+		return nil, errors.New("NewBroker: client factory is nil")
 	}
 
 	client, err := b.client()
@@ -86,11 +86,10 @@ func (b *sdkBroker) newClient() (*azservicebus.Client, error) {
 	case err != nil:
 		return nil, err
 	case client == nil:
-		return nil, errors.New("the function given to NewBroker returned neither a client nor an error")
+		return nil, errors.New("NewBroker: client factory returned neither a client nor an error")
 	case b.last.Swap(client) == client:
-		return nil, errors.New(
-			"the function given to NewBroker returned the client of the receiver before, which was closed with " +
-				"it: it must make a new client each time")
+		return nil, errors.New("NewBroker: client factory returned the same client twice. " +
+			"It must create a new client each time, because each client is closed with its receiver")
 	}
 
 	return client, nil

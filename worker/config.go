@@ -220,9 +220,9 @@ func (c Config) validate() error {
 	}
 
 	check(c.Concurrency >= 1 && c.Concurrency <= 5000, "Concurrency",
-		"concurrency is %d: the broker's client takes 1 to 5000 messages at a time", c.Concurrency)
+		"concurrency is %d: it must be 1 to 5000, the batch limit of the Service Bus client", c.Concurrency)
 	check(c.LockDuration >= time.Second && c.LockDuration <= 5*time.Minute, "LockDuration",
-		"lock duration is %v: Service Bus takes at most 5m, and below 1s no lock can be renewed in time",
+		"lock duration is %v: it must be at least 1s, to allow renewal, and at most 5m, the Service Bus limit",
 		c.LockDuration)
 	check(c.SessionIdle > 0 && c.SessionIdle <= c.LockDuration/2, "SessionIdle",
 		"session idle is %v: it must be positive and at most half the lock duration of %v",
@@ -230,55 +230,56 @@ func (c Config) validate() error {
 	check(c.Sessions || !c.StopSessions, "StopSessions",
 		"stop sessions requires sessions to be enabled")
 	check(c.MaxDeliveryCount >= 1, "MaxDeliveryCount",
-		"maximum delivery count is %d: it must be at least 1, and what the queue is configured with",
+		"maximum delivery count is %d: it must be at least 1 and match the queue's setting",
 		c.MaxDeliveryCount)
+
 	check(c.HandlerTimeout > 0, "HandlerTimeout", "handler timeout is %v: it must be positive", c.HandlerTimeout)
 	check(c.StoreTimeout > 0 && c.StoreTimeout <= c.LockDuration/2, "StoreTimeout",
-		"store timeout is %v: a commit must fit half the lock duration of %v, so that a lock can always be "+
-			"renewed before it",
+		"store timeout is %v: it must be positive and at most half the lock duration of %v, so that a commit ends "+
+			"before the lock expires",
 		c.StoreTimeout, c.LockDuration)
 	check(c.DrainTimeout > 0, "DrainTimeout", "drain timeout is %v: it must be positive", c.DrainTimeout)
-	check(c.Retry.Attempts >= 1, "Retry.Attempts", "retry attempts are %d: the first try counts, so give at least 1",
-		c.Retry.Attempts)
+
+	check(c.Retry.Attempts >= 1, "Retry.Attempts",
+		"retry attempts is %d: it must be at least 1, because it includes the first attempt", c.Retry.Attempts)
 	check(c.Retry.Base > 0 && c.Retry.Max >= c.Retry.Base, "Retry.Base",
-		"retry waits are %v to %v: give a positive first wait that is not longer than the last",
+		"retry backoff is %v to %v: the base must be positive and must not exceed the maximum",
 		c.Retry.Base, c.Retry.Max)
 	check(c.Retry.HoldFor > 0 && c.Retry.HoldFor <= maxHold, "Retry.HoldFor",
-		"retry hold is %v: give a positive time of at most %v",
-		c.Retry.HoldFor, maxHold)
+		"retry hold is %v: it must be positive and at most %v", c.Retry.HoldFor, maxHold)
 	check(c.Retry.Spread > 0 && c.Retry.Spread <= maxHold, "Retry.Spread",
-		"retry spread is %v: give a positive time of at most %v",
-		c.Retry.Spread, maxHold)
+		"retry spread is %v: it must be positive and at most %v", c.Retry.Spread, maxHold)
 	check(c.Retry.MaxLocked >= 1, "Retry.MaxLocked", "retry max locked is %d: it must be at least 1", c.Retry.MaxLocked)
 	check(c.RateLimit == 0 || c.RateLimit >= 0.001 && c.RateLimit <= 1e6, "RateLimit",
 		"rate limit is %v: use 0.001 to 1000000 handler runs per second, or 0 for no limit", c.RateLimit)
 	check(c.SessionMaxCrashes == 0 || c.SessionMaxCrashes >= 2, "SessionMaxCrashes",
 		"session max crashes is %d: use 0 for off, or at least 2, because a first crash may be another message's fault",
 		c.SessionMaxCrashes)
-	check(c.Breaker.Failures >= 1, "Breaker.Failures", "breaker failures are %d: give at least 1", c.Breaker.Failures)
+
+	check(c.Breaker.Failures >= 1, "Breaker.Failures",
+		"breaker failure threshold is %d: it must be at least 1", c.Breaker.Failures)
 	check(c.Breaker.ProbeBase > 0 && c.Breaker.ProbeMax >= c.Breaker.ProbeBase, "Breaker.ProbeBase",
-		"breaker probe waits are %v to %v: give a positive first wait that is not longer than the last",
+		"breaker probe backoff is %v to %v: the base must be positive and must not exceed the maximum",
 		c.Breaker.ProbeBase, c.Breaker.ProbeMax)
-	check(
-		c.Claim.Lease == 0 ||
-			c.Claim.Lease >= 3*c.StoreTimeout && c.Claim.Lease <= maxHold && c.Claim.Lease%time.Second == 0,
-		"Claim.Lease",
-		"claim lease is %v: give whole seconds, at least three times the store timeout of %v, so that it outlasts a renewal that fails, and at most %v",
-		c.Claim.Lease,
-		c.StoreTimeout,
-		maxHold,
-	)
+
+	lease := c.Claim.Lease
+	check(lease == 0 || lease >= 3*c.StoreTimeout && lease <= maxHold && lease%time.Second == 0, "Claim.Lease",
+		"claim lease is %v: it must be whole seconds, at least three times the store timeout of %v (to survive a "+
+			"failed renewal), and at most %v",
+		lease, c.StoreTimeout, maxHold)
 	check(c.Claim.OnExpired == TakeOver || c.Claim.Lease != 0, "Claim.Lease",
-		"a claim policy is given, and no claim lease: without one no message is claimed")
+		"a claim policy is set without a claim lease: set Claim.Lease to enable claims")
 	check(c.Claim.OnExpired == TakeOver || c.Claim.OnExpired == Intervene, "Claim.OnExpired",
-		"claim policy is %d: give TakeOver or Intervene", c.Claim.OnExpired)
+		"claim policy is %d: use TakeOver or Intervene", c.Claim.OnExpired)
+
 	check(c.Watchdog.Silence >= time.Second, "Watchdog.Silence",
-		"watchdog silence is %v: below 1s an idle queue costs more than a busy one",
+		"watchdog silence is %v: it must be at least 1s, because each empty receive costs a peek",
 		c.Watchdog.Silence)
 	check(c.Watchdog.Stuck > 0, "Watchdog.Stuck", "watchdog stuck is %v: it must be positive", c.Watchdog.Stuck)
 	check(c.Watchdog.NotReceiving >= c.Watchdog.Silence, "Watchdog.NotReceiving",
-		"watchdog not receiving is %v: it must not be shorter than the silence of %v",
+		"watchdog not-receiving limit is %v: it must be at least the watchdog silence of %v",
 		c.Watchdog.NotReceiving, c.Watchdog.Silence)
+
 	c.Outbox.validate(check)
 	return errors.Join(append(errs, c.Admission.Validate())...)
 }

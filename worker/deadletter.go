@@ -103,8 +103,8 @@ func paths(differences []fingerprint.Difference) []string {
 	return p
 }
 
-// quoteControls returns a path as it is, or as a string of JSON when a control character in it would
-// break the line.
+// quoteControls returns a path as it is, or as a string of JSON when a control character in it
+// would break the line.
 func quoteControls(path string) string {
 	if !strings.ContainsFunc(path, unicode.IsControl) {
 		return path

@@ -13,61 +13,62 @@ import (
 func describe(r Result) string {
 	key := r.Commit.Key.String()
 	e := r.Outcome.Existing
+
 	switch r.Judgement {
 	case Conflict:
 		if e.Claim != nil {
 			return fmt.Sprintf(
-				"Other content has claimed the key %s, and its attempt may have got half way. Nothing is "+
-					"stored. Resolve that claim first. %s",
+				"The key %s is claimed by a message with different content, which may already have called other "+
+					"systems. Nothing is committed. Resolve that claim first. %s",
 				key, describeHashes(e.Fingerprint.Hash, r.ArrivedHash))
 		}
-		text := fmt.Sprintf("Other content was stored under the key %s", key)
+
+		text := fmt.Sprintf("The key %s was already committed with different content", key)
 		if !e.CommittedAt.IsZero() {
 			text += " at " + e.CommittedAt.UTC().Format(time.RFC3339)
 		}
 		text += ". " + describeHashes(e.Fingerprint.Hash, r.ArrivedHash)
+
 		if p := describePaths(r.Differences); len(p) > 0 {
 			text += " They differ at " + strings.Join(p, ", ") + "."
 		} else {
-			text += " Where they differ cannot be told: what is stored was changed since, or is kept in another form."
+			text += " The differences cannot be listed, because the stored content was edited or is stored in " +
+				"another form."
 		}
-		return text + " What is stored is unchanged. Compare the two, then discard this message. " +
-			"Sending it under a new key creates a second set of documents."
+
+		return text + " The stored documents are unchanged. Compare them with this message (deadletter diff), then " +
+			"discard it. Sending it under a new key creates a second set of documents."
 	case HashMissing:
 		return fmt.Sprintf(
-			"A document is stored under the key %s (id %s) that carries no request hash this version can compare: %s",
+			"The document stored under the key %s (id %s) has no usable content hash: %s",
 			key, r.Commit.DocumentID, describeIncomparable(*e))
 	case InProgress:
-		return fmt.Sprintf("Another attempt has claimed the key %s since %s and is at work.",
+		return fmt.Sprintf("Another attempt claimed the key %s at %s and is still in progress.",
 			key, e.Claim.Since.UTC().Format(time.RFC3339))
 	case ClaimExpired:
 		return fmt.Sprintf(
-			"Attempt %d at the key %s%s was claimed at %s and has not ended: what it asked other systems to do may have been done. "+
-				"Find out there, and resolve the claim.",
-			e.Claim.Number,
-			key,
-			byProgram(*e),
-			e.Claim.Since.UTC().Format(time.RFC3339),
-		)
+			"Attempt %d for the key %s%s was claimed at %s and never committed. Its external calls may have "+
+				"succeeded. Check the systems it calls, then resolve the claim (deadletter resolve).",
+			e.Claim.Number, key, byProgram(*e), e.Claim.Since.UTC().Format(time.RFC3339))
 	case UnknownRecord:
 		return fmt.Sprintf(
-			"The record under the key %s (id %s) was written by another version of this program (%s), which "+
-				"this version cannot read. Process this message with that version.",
+			"The inbox record of the key %s (id %s) has a format that this release cannot read (%s). "+
+				"Reprocess this message with the release that wrote it, or a later one.",
 			key, r.Commit.DocumentID, e.Unknown)
 	case OtherKey:
 		return fmt.Sprintf(
-			"The document under id %s belongs to the key %s, and this message to the key %s. Look for a "+
-				"program that writes documents by itself.",
+			"The document with id %s belongs to the key %s, but this message has the key %s. "+
+				"Find the application that wrote it, free the id, and reprocess this message.",
 			r.Commit.DocumentID, e.Key, key)
 	case Blocked:
 		return fmt.Sprintf(
-			"Nothing was committed under the key %s, but its document %q is stored already. Nothing was "+
-				"changed. Find out who wrote it, remove it, and reprocess this message.",
+			"The key %s has no inbox record, but its document %q already exists. Nothing was changed. "+
+				"Find the application that wrote it, free the id, and reprocess this message.",
 			key, r.Outcome.Blocking)
 	case Incomplete:
 		return fmt.Sprintf(
-			"What was committed under the key %s is equal, but some of its documents are missing: %s. Restore "+
-				"them by hand: a retry cannot.",
+			"The key %s was already committed with the same content, but some of its documents are missing: %s. "+
+				"Restore them from a backup; reprocessing does not recreate them.",
 			key, strings.Join(e.MissingParts, ", "))
 	}
 
@@ -86,11 +87,11 @@ func byProgram(r Record) string {
 func describeHashes(stored, arrived string) string {
 	if arrived == "" {
 		return fmt.Sprintf(
-			"Stored hash %s; this message has none of the values that were compared when it was made (settings "+
-				"only and ignore of then).",
+			"Stored hash %s; this message has none of the values that the hash covers (WORKER_HASH_ONLY and "+
+				"WORKER_HASH_IGNORE at the time of the commit).",
 			stored)
 	}
-	return fmt.Sprintf("Stored hash %s, arrived hash %s.", stored, arrived)
+	return fmt.Sprintf("Stored hash %s, incoming hash %s.", stored, arrived)
 }
 
 // describeIncomparable explains why a record cannot be compared with a message, and suggests a fix.
@@ -98,21 +99,22 @@ func describeIncomparable(r Record) string {
 	switch {
 	case r.Fingerprint != nil && r.Key != "" && r.Fingerprint.Parameters.Version <= fingerprint.Version1:
 		return fmt.Sprintf(
-			"its parameters, of version %d with %q and form %q, is none that any version ever made, so "+
-				"somebody changed it since. Compare it with this message by hand.",
+			"its hash parameters (version %d, algorithm %q, form %q) are invalid, so it was edited after the "+
+				"commit. Compare it with this message manually.",
 			r.Fingerprint.Parameters.Version, r.Fingerprint.Parameters.Algorithm, r.Fingerprint.Parameters.Form)
 	case r.Fingerprint != nil && r.Key != "":
 		return fmt.Sprintf(
-			"it was hashed by parameters of version %d with %q, which this version does not know. A newer "+
-				"version wrote it; use that version to judge this message.",
+			"its hash parameters (version %d, algorithm %q) are unknown to this release. "+
+				"A newer release wrote it; reprocess this message with that release.",
 			r.Fingerprint.Parameters.Version, r.Fingerprint.Parameters.Algorithm)
 	case r.Key == "" && r.Attempt == "" && r.Fingerprint == nil:
-		return "it does not look like one that this worker wrote. Find out who did; if it is this order, discard this message, and if not, free the id or use another container and reprocess."
+		return "another application seems to have written it. If it already reflects this message, discard the " +
+			"message. Otherwise free the id or use another container, and reprocess the message."
 	case r.Key == "":
-		return "it does not say its key, so somebody changed it since. Compare it with this message by hand."
+		return "its key is missing, so it was edited after the commit. Compare it with this message manually."
 	}
 
-	return "its hash is missing or damaged, so somebody changed it since. Compare it with this message by hand."
+	return "its hash is missing or damaged, so it was edited after the commit. Compare it with this message manually."
 }
 
 // describePaths formats the differing JSON pointers. It marks those present on one side only, so an
@@ -128,7 +130,7 @@ func describePaths(differences []fingerprint.Difference) []string {
 		case fingerprint.Added:
 			p[i] += " (only in this message)"
 		case fingerprint.Removed:
-			p[i] += " (only in what is stored)"
+			p[i] += " (only in the stored document)"
 		}
 	}
 

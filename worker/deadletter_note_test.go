@@ -67,7 +67,7 @@ func TestEveryJudgementAgainstAMessageIsDescribed(t *testing.T) {
 		Outcome: Outcome{Blocking: "line-7", Existing: &Record{Key: "77", Unknown: "version 2", MissingParts: []string{"line-3"}, Fingerprint: &fingerprint.Fingerprint{Hash: "aa"}}},
 	}
 	for j, want := range map[Judgement]string{
-		Conflict: "aa", HashMissing: "no request hash", OtherKey: "77", Blocked: "line-7", Incomplete: "line-3", UnknownRecord: "version 2",
+		Conflict: "aa", HashMissing: "no usable content hash", OtherKey: "77", Blocked: "line-7", Incomplete: "line-3", UnknownRecord: "version 2",
 	} {
 		r.Judgement = j
 		text := describe(r)

@@ -17,11 +17,11 @@ func TestWhyARecordCannotBeComparedIsSaid(t *testing.T) {
 		record Record
 		says   []string
 	}{
-		{"parameters of a newer version", Record{Key: "1", Attempt: "a", Fingerprint: newer}, []string{"version 9", "blake3", "use that version"}},
-		{"parameters that was damaged", Record{Key: "1", Attempt: "a", Fingerprint: damaged}, []string{`form "JSON"`, "somebody changed it", "by hand"}},
-		{"a document of somebody else", Record{}, []string{"does not look like one that this worker wrote", "discard"}},
-		{"a key that was lost", Record{Attempt: "a", Fingerprint: newer}, []string{"does not say its key", "by hand"}},
-		{"a hash that was lost", Record{Key: "1", Attempt: "a"}, []string{"missing or damaged", "by hand"}},
+		{"parameters of a newer version", Record{Key: "1", Attempt: "a", Fingerprint: newer}, []string{"version 9", "blake3", "with that release"}},
+		{"parameters that was damaged", Record{Key: "1", Attempt: "a", Fingerprint: damaged}, []string{`form "JSON"`, "was edited", "manually"}},
+		{"a document of somebody else", Record{}, []string{"another application", "discard"}},
+		{"a key that was lost", Record{Attempt: "a", Fingerprint: newer}, []string{"its key is missing", "manually"}},
+		{"a hash that was lost", Record{Key: "1", Attempt: "a"}, []string{"missing or damaged", "manually"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			text := describe(Result{Judgement: HashMissing, Commit: Commit{Key: identity.Text("1"), DocumentID: "1"}, Outcome: Outcome{Existing: &tt.record}})
@@ -45,9 +45,9 @@ func TestAConflictSaysOnWhichSideAValueIsMissing(t *testing.T) {
 	}{
 		{"a value that changed", []fingerprint.Difference{{Path: "/a", Kind: fingerprint.Changed}}, "at /a.", "/a"},
 		{"a member that was left out and one that came", []fingerprint.Difference{{Path: "/a", Kind: fingerprint.Removed}, {Path: "/b", Kind: fingerprint.Added}},
-			"at /a (only in what is stored), /b (only in this message).", "/a\n/b"},
+			"at /a (only in the stored document), /b (only in this message).", "/a\n/b"},
 		{"two names that look alike", []fingerprint.Difference{{Path: "/cafe\u0301", Kind: fingerprint.Removed}, {Path: "/caf\u00e9", Kind: fingerprint.Added}},
-			`at "/cafe\u0301" (only in what is stored), "/caf\u00e9" (only in this message).`, "/cafe\u0301\n/caf\u00e9"},
+			`at "/cafe\u0301" (only in the stored document), "/caf\u00e9" (only in this message).`, "/cafe\u0301\n/caf\u00e9"},
 		{"a name with a line feed in it", []fingerprint.Difference{{Path: "/a\n/b", Kind: fingerprint.Changed}, {Path: "/c", Kind: fingerprint.Changed}},
 			`at "/a\n/b", /c.`, `"/a\n/b"` + "\n/c"},
 		{"bodies that differ as a whole", []fingerprint.Difference{{Kind: fingerprint.Changed}}, "at the whole body.", "the whole body"},
@@ -64,7 +64,7 @@ func TestAConflictSaysOnWhichSideAValueIsMissing(t *testing.T) {
 func TestAMessageThatLacksWhatWasComparedHasNoHashToName(t *testing.T) {
 	f := fingerprint.Fingerprint{Hash: "aa", Parameters: fingerprint.Parameters{Version: 1, Algorithm: "sha256", Form: "json", Only: []string{"/order"}}}
 	r := Result{Judgement: Conflict, Commit: Commit{Key: identity.Text("1")}, Outcome: Outcome{Existing: &Record{Key: "1", Fingerprint: &f}}}
-	require.Contains(t, describe(r), "Stored hash aa; this message has none of the values that were compared")
+	require.Contains(t, describe(r), "Stored hash aa; this message has none of the values that the hash covers")
 	r.ArrivedHash = "bb"
-	require.Contains(t, describe(r), "Stored hash aa, arrived hash bb.")
+	require.Contains(t, describe(r), "Stored hash aa, incoming hash bb.")
 }

@@ -71,8 +71,8 @@ func TestRoute_DispatchesByType(t *testing.T) {
 
 func TestRoute_ReportsAllErrors(t *testing.T) {
 	err := worker.Route(nil, map[string]worker.Handler{"": handlerOf("x"), "a": nil}, 0).Validate()
-	require.ErrorContains(t, err, "source of the type")
-	require.ErrorContains(t, err, `type ""`)
+	require.ErrorContains(t, err, "needs a TypeSource")
+	require.ErrorContains(t, err, "empty type name")
 	require.ErrorContains(t, err, `type "a"`)
 	require.ErrorContains(t, err, "RejectUnknown or IgnoreUnknown")
 	require.ErrorContains(t, worker.Route(worker.BySubject, nil, worker.IgnoreUnknown).Validate(), "at least one handler")
@@ -348,17 +348,17 @@ func TestEffects_ValidationErrors(t *testing.T) {
 		want    string
 	}{
 		{"no id", worker.Apply(worker.Upsert("", []byte(`{}`))), "Changes[0]"},
-		{"the id of a record", worker.Apply(worker.Upsert("1042~part.inbox-record", []byte(`{}`))), "belongs to the inbox records"},
-		{"the id of a digest of a part", worker.Apply(worker.Delete("~part-sha256."+strings.Repeat("0", 64), "")), "belongs to the inbox records"},
-		{"the id of the probe", worker.Apply(worker.Delete("~probe", "")), "belongs to the inbox records"},
-		{"the id of a journal entry", worker.Apply(worker.Delete("~action.1", "")), "belongs to the inbox records"},
+		{"the id of a record", worker.Apply(worker.Upsert("1042~part.inbox-record", []byte(`{}`))), "reserved for inbox records"},
+		{"the id of a digest of a part", worker.Apply(worker.Delete("~part-sha256."+strings.Repeat("0", 64), "")), "reserved for inbox records"},
+		{"the id of the probe", worker.Apply(worker.Delete("~probe", "")), "reserved for inbox records"},
+		{"the id of a journal entry", worker.Apply(worker.Delete("~action.1", "")), "reserved for inbox records"},
 		{"content that is no object", worker.Apply(worker.Upsert("a", []byte(`[1]`))), "not one JSON object"},
 		{"a replace without an ETag", worker.Apply(worker.Replace("a", []byte(`{}`), "")), "no ETag"},
 		{"a patch without operations", worker.Apply(worker.Patch("a")), "0 Operations"},
 		{"a patch with too many", worker.Apply(worker.Patch("a", big...)), "11 Operations"},
-		{"a path that cannot exist", worker.Apply(worker.Patch("a", worker.Set("status", 1))), "no JSON pointer"},
-		{"a path of the store", worker.Apply(worker.Patch("a", worker.Remove("/request/hash"))), "which the store writes"},
-		{"an increment by a fraction", worker.Apply(worker.Patch("a", worker.PatchOperation{Kind: worker.PatchIncrement, Path: "/a", Value: 1.5})), "no int64"},
+		{"a path that cannot exist", worker.Apply(worker.Patch("a", worker.Set("status", 1))), "not a JSON pointer"},
+		{"a path of the store", worker.Apply(worker.Patch("a", worker.Remove("/request/hash"))), "reserved for the store"},
+		{"an increment by a fraction", worker.Apply(worker.Patch("a", worker.PatchOperation{Kind: worker.PatchIncrement, Path: "/a", Value: 1.5})), "not an int64"},
 		{"a condition that breaks out", worker.Apply(worker.Patch("a", worker.Set("/a", 1)).If(`from c where c.x = "1"`)), "double quote"},
 		{"a condition without its beginning", worker.Apply(worker.Patch("a", worker.Set("/a", 1)).If(`c.x = 1`)), "does not begin"},
 		{"a condition of an upsert", worker.Apply(worker.Upsert("a", []byte(`{}`)).If("from c where c.x = 1")), "only a patch"},
@@ -366,17 +366,17 @@ func TestEffects_ValidationErrors(t *testing.T) {
 		{"a version that no double holds", worker.Apply(worker.Upsert("a", []byte(`{}`))).SetVersion("a", "/v", 1<<53), "2^53-1"},
 		{"a negative version", worker.Apply(worker.Upsert("a", []byte(`{}`))).SetVersion("a", "/v", -1), "2^53-1"},
 		{"a version at a path that a query cannot name", worker.Apply(worker.Upsert("a", []byte(`{}`))).SetVersion("a", "/v'x", 1), "Version.Path"},
-		{"a version that the patch does not write", worker.Effects{Changes: []worker.Change{worker.Patch("a", worker.Set("/vx", 1))}, Version: &worker.Version{Document: "a", Path: "/v", Value: 1}}, "call SetVersion after the changes"},
+		{"a version that the patch does not write", worker.Effects{Changes: []worker.Change{worker.Patch("a", worker.Set("/vx", 1))}, Version: &worker.Version{Document: "a", Path: "/v", Value: 1}}, "Call SetVersion after adding the changes"},
 		{"versions of two documents", worker.Apply(worker.Patch("a", worker.Set("/n", 1)), worker.Patch("b", worker.Set("/n", 1))).SetVersion("a", "/v", 1).SetVersion("b", "/v", 1), "two documents"},
-		{"a version of another document", worker.Apply(worker.Upsert("a", []byte(`{}`))).SetVersion("b", "/v", 1), "none of Changes"},
+		{"a version of another document", worker.Apply(worker.Upsert("a", []byte(`{}`))).SetVersion("b", "/v", 1), "not in Changes"},
 		{"a version of a document whose name looks like another's", worker.Apply(worker.Upsert("a", []byte(`{}`))).SetVersion("\u0430", "/v", 1), `"\u0430"`},
-		{"a version beside an ETag", worker.Apply(worker.Change{Kind: worker.ChangeUpsert, ID: "a", ETag: `"1"`, Content: []byte(`{"v":1}`)}).SetVersion("a", "/v", 1), "an ETag of its upsert"},
-		{"a version that the content lacks", worker.Apply(worker.Upsert("a", []byte(`{}`))).SetVersion("a", "/v", 1), "set it there"},
-		{"a version that the content has otherwise", worker.Apply(worker.Upsert("a", []byte(`{"v":"1"}`))).SetVersion("a", "/v", 1), "set it there"},
+		{"a version beside an ETag", worker.Apply(worker.Change{Kind: worker.ChangeUpsert, ID: "a", ETag: `"1"`, Content: []byte(`{"v":1}`)}).SetVersion("a", "/v", 1), "upsert also has an ETag"},
+		{"a version that the content lacks", worker.Apply(worker.Upsert("a", []byte(`{}`))).SetVersion("a", "/v", 1), "Set it there"},
+		{"a version that the content has otherwise", worker.Apply(worker.Upsert("a", []byte(`{"v":"1"}`))).SetVersion("a", "/v", 1), "Set it there"},
 		{"the ETag of every document", worker.Apply(worker.Replace("a", []byte(`{}`), "*")), "the ETag *"},
-		{"an element that is inserted without a record", worker.Apply(worker.Patch("a", worker.Add("/list/0", 1))).WithoutRecord(), "done twice"},
-		{"an element that is removed without a record", worker.Apply(worker.Patch("a", worker.Remove("/list/0"))).WithoutRecord(), "done twice"},
-		{"an element that is appended without a record", worker.Apply(worker.Patch("a", worker.Set("/list/-", 1))).WithoutRecord(), "done twice"},
+		{"an element that is inserted without a record", worker.Apply(worker.Patch("a", worker.Add("/list/0", 1))).WithoutRecord(), "apply it twice"},
+		{"an element that is removed without a record", worker.Apply(worker.Patch("a", worker.Remove("/list/0"))).WithoutRecord(), "apply it twice"},
+		{"an element that is appended without a record", worker.Apply(worker.Patch("a", worker.Set("/list/-", 1))).WithoutRecord(), "apply it twice"},
 		{"documents without a record", worker.Create(worker.Document{Type: "order", Content: []byte(`{}`)}).WithoutRecord(), "WithoutRecord"},
 		{"an increment without a record", worker.Apply(worker.Patch("a", worker.Increment("/a", 1))).WithoutRecord(), "counted twice"},
 		{"an outcome that is no JSON", withOutcome(`{"x":`), "an Outcome"},

@@ -18,38 +18,37 @@ import (
 // checkEffects validates effects against the rules common to all stores. The error completes the
 // sentence "The handler returned".
 func checkEffects(e Effects) error {
+	empty := len(e.Documents) == 0 && len(e.Changes) == 0 && len(e.Messages) == 0
+
 	switch {
-	case e.ignored != "" && (len(e.Documents) > 0 || len(e.Changes) > 0 || len(e.Messages) > 0 || e.Version != nil || len(e.Outcome) > 0):
+	case e.ignored != "" && (!empty || e.Version != nil || len(e.Outcome) > 0):
 		return errors.New("an Ignore together with other effects. Return one or the other")
 	case e.ignored != "":
 		return nil
-	case len(e.Documents) == 0 && len(e.Changes) == 0 && len(e.Messages) == 0 && !e.resolved:
+	case empty && !e.resolved:
 		return errors.New(
 			"no effect and no error. Return at least one document, change or message, Ignore the message, or Reject it")
 	case e.withoutRecord && len(e.Messages) > 0:
-		return errors.New("messages WithoutRecord. What is repeated would send them again: keep the record")
+		return errors.New("messages WithoutRecord. A redelivery would send them again: remove WithoutRecord")
 	case e.withoutRecord && len(e.Documents) > 0:
-		return errors.New("documents WithoutRecord. A create that is repeated fails: use Upsert, or keep the record")
+		return errors.New(
+			"documents WithoutRecord. A redelivery would fail to create them: use Upsert, or remove WithoutRecord")
 	case e.withoutRecord && len(e.Outcome) > 0:
-		return errors.New("an Outcome WithoutRecord. It is kept in the record: leave one of them out")
+		return errors.New("an Outcome WithoutRecord. It is stored in the inbox record: remove one of the two")
 	}
 
 	if err := CheckDocuments(e.Documents); err != nil {
 		return err
 	}
-	if len(e.Changes) > 0 {
-		if err := checkChanges(e); err != nil {
-			return err
-		}
+	if err := checkChanges(e); err != nil {
+		return err
 	}
-	if e.Version != nil {
-		if err := e.checkVersion(); err != nil {
-			return err
-		}
+	if err := e.checkVersion(); err != nil {
+		return err
 	}
 
 	if len(e.Outcome) > MaxOutcome || len(e.Outcome) > 0 && !json.Valid(e.Outcome) {
-		return fmt.Errorf("an Outcome of %d bytes. Give one JSON value of at most %d bytes", len(e.Outcome), MaxOutcome)
+		return fmt.Errorf("an Outcome of %d bytes. Use one JSON value of at most %d bytes", len(e.Outcome), MaxOutcome)
 	}
 
 	return nil
@@ -62,8 +61,7 @@ func checkChanges(e Effects) error {
 			return fmt.Errorf("a change, Changes[%d] (%s of %+q), that %w", i, c.Kind, clip(c.ID, maxReason), err)
 		}
 		if seen[c.ID] {
-			return fmt.Errorf("a second change of %+q, Changes[%d]. Make one change of the two",
-				clip(c.ID, maxReason), i)
+			return fmt.Errorf("a second change of %+q, Changes[%d]. Combine the two", clip(c.ID, maxReason), i)
 		}
 		seen[c.ID] = true
 	}
@@ -90,19 +88,18 @@ func checkChange(c Change, withoutRecord bool) error {
 		case !looksLikeObject(c.Content):
 			return errors.New("has Content that is not one JSON object")
 		case c.Kind == ChangeReplace && c.ETag == "":
-			return errors.New(
-				"has no ETag. Pass the one that Read returned, or use Insert or Upsert")
+			return errors.New("has no ETag. Pass the one that Read returned, or use Insert or Upsert")
 		case c.ETag == "*":
 			return errors.New(
-				"has the ETag *, which every document has. Give that of the document as it was read, or use Upsert")
+				"has the ETag *, which matches any version. Pass the one that Read returned, or use Upsert")
 		case c.TTL < 0 || c.TTL%time.Second != 0:
-			return fmt.Errorf("has the TTL %v, which is not a number of whole seconds", c.TTL)
+			return fmt.Errorf("has the TTL %v. Use a positive number of whole seconds", c.TTL)
 		}
 	case ChangePatch:
 		return checkPatch(c, withoutRecord)
 	case ChangeDelete:
 	default:
-		return errors.New("has no known Kind. Make it with Upsert, Replace, Patch or Delete")
+		return errors.New("has an unknown Kind. Use Insert, Upsert, Replace, Patch or Delete")
 	}
 
 	if c.Condition != "" {
@@ -119,15 +116,14 @@ func checkChangeID(id string) error {
 	case id == "":
 		return errors.New("has no ID. Name the document")
 	case identity.Reserved(id):
-		return errors.New(
-			"has an ID that belongs to the inbox records and parts of messages. Change documents of your own")
+		return errors.New("has an ID that is reserved for inbox records and message parts. Use another ID")
 	}
 	return nil
 }
 
 func checkPatch(c Change, withoutRecord bool) error {
 	if n := len(c.Operations); n == 0 || n > MaxPatchOperations {
-		return fmt.Errorf("has %d Operations. Cosmos DB takes 1 to %d", n, MaxPatchOperations)
+		return fmt.Errorf("has %d Operations. Cosmos DB allows 1 to %d", n, MaxPatchOperations)
 	}
 	for i, o := range c.Operations {
 		if err := checkPatchOperation(o, withoutRecord); err != nil {
@@ -144,30 +140,28 @@ func checkPatchOperation(o PatchOperation, withoutRecord bool) error {
 	first, _, _ := strings.Cut(strings.TrimPrefix(o.Path, "/"), "/")
 	if !strings.HasPrefix(o.Path, "/") || o.Path == "/" || strings.Contains(o.Path, "//") ||
 		strings.HasSuffix(o.Path, "/") {
-		return errors.New("whose Path is no JSON pointer such as /order/status")
+		return errors.New("whose Path is not a JSON pointer such as /order/status")
 	}
 
-	for _, own := range storeMembers {
-		if first == own {
-			return fmt.Errorf("on /%s, which the store writes. Leave it alone", own)
-		}
+	if slices.Contains(storeMembers[:], first) {
+		return fmt.Errorf("on /%s, which is reserved for the store. Remove the operation", first)
 	}
 
 	switch o.Kind {
 	case PatchSet, PatchAdd, PatchReplace, PatchRemove:
 	case PatchIncrement:
-		if _, whole := o.Value.(int64); !whole { // azcosmos takes no other
-			return errors.New("whose Value is no int64")
+		if _, ok := o.Value.(int64); !ok { // the only type that azcosmos accepts
+			return errors.New("whose Value is not an int64")
 		}
 		if withoutRecord {
-			return errors.New("WithoutRecord. What is repeated would be counted twice: keep the record")
+			return errors.New("WithoutRecord. A redelivery would be counted twice: remove WithoutRecord")
 		}
 	default:
-		return errors.New("of no known Kind. Use Set, Add, Remove or Increment")
+		return errors.New("of an unknown Kind. Use Set, Add, Remove or Increment")
 	}
 
 	if withoutRecord && inArray(o.Path) {
-		return errors.New("of an array element WithoutRecord. What is repeated would be done twice: keep the record")
+		return errors.New("of an array element WithoutRecord. A redelivery would apply it twice: remove WithoutRecord")
 	}
 
 	return nil
@@ -185,16 +179,19 @@ const maxVersion = 1<<53 - 1
 
 func (e Effects) checkVersion() error {
 	v := e.Version
+	if v == nil {
+		return nil
+	}
+
 	switch {
 	case e.twoVersions:
 		return errors.New(
 			"a Version of two documents. Only one can decide whether the message is stale: send two messages")
 	case v.Value < 0 || v.Value > maxVersion:
-		return fmt.Errorf("a Version.Value of %d. Give a whole number from 0 to 2^53-1", v.Value)
+		return fmt.Errorf("a Version.Value of %d. Use an integer from 0 to 2^53-1", v.Value)
 	case !plainPointer(v.Path):
 		return fmt.Errorf(
-			"a Version.Path of %+q. Give a JSON pointer of members made of letters, digits and underscores, "+
-				"such as /version",
+			"a Version.Path of %+q. Use a JSON pointer such as /version, with only letters, digits and underscores",
 			clip(v.Path, maxReason))
 	}
 
@@ -204,33 +201,31 @@ func (e Effects) checkVersion() error {
 		}
 		if c.Kind == ChangeInsert || c.Kind == ChangeReplace || c.Kind == ChangeDelete && c.ETag != "" {
 			return fmt.Errorf(
-				"a Version of %+q with a %s of it. The ETag decides there already: use Patch or Upsert, or "+
-					"leave the Version out",
+				"a Version of %+q whose %s is already conditional. Use Patch or Upsert, or remove the Version",
 				v.Document, c.Kind)
 		}
 		if c.Kind == ChangeUpsert && c.ETag != "" {
-			return fmt.Errorf("a Version of %+q with an ETag of its upsert. One of them decides: leave the other out",
-				v.Document)
+			return fmt.Errorf("a Version of %+q whose upsert also has an ETag. Use only one of the two", v.Document)
 		}
 
 		if c.Kind == ChangeUpsert && !hasVersion(c.Content, *v) {
 			return fmt.Errorf(
-				"a Version of %+q whose content has no number %d at %s. The next message is compared with it: "+
-					"set it there",
+				"a Version of %+q whose content lacks the number %d at %s. Set it there, because later messages "+
+					"are compared with it",
 				v.Document, v.Value, v.Path)
 		}
 		if c.Kind == ChangePatch &&
 			!slices.ContainsFunc(c.Operations, func(o PatchOperation) bool { return o.writes(v.Path) }) {
 			return fmt.Errorf(
-				"a Version of %+q whose patch does not write %s. The next message is compared with it: call "+
-					"SetVersion after the changes",
+				"a Version of %+q whose patch does not write %s. Call SetVersion after adding the changes, because "+
+					"later messages are compared with that value",
 				v.Document, v.Path)
 		}
 
 		return nil
 	}
 
-	return fmt.Errorf("a Version.Document %+q, which none of Changes changes. Name the document of a change",
+	return fmt.Errorf("a Version.Document %+q that is not in Changes. Use the ID of a changed document",
 		clip(v.Document, maxReason))
 }
 
@@ -266,20 +261,20 @@ func CheckDocuments(documents []Document) error {
 	for i, d := range documents {
 		switch {
 		case i == 0 && d.Name != "":
-			return fmt.Errorf("a first document with the name %+q. The first has none", clip(d.Name, maxReason))
+			return fmt.Errorf("a first document with the name %+q. Leave its Name empty", clip(d.Name, maxReason))
 		case i > 0 && d.Name == "":
-			return fmt.Errorf("document %d without a name. Only the first has none", i+1)
+			return fmt.Errorf("document %d without a name. Every document after the first needs one", i+1)
 		case !utf8.ValidString(d.Name): // what is written is another name, by which the document is never found
-			return fmt.Errorf("a document with the name %+q, which is not UTF-8 text", clip(d.Name, maxReason))
+			return fmt.Errorf("a document with the name %+q, which is not valid UTF-8", clip(d.Name, maxReason))
 		case names[d.Name]:
-			return fmt.Errorf("two documents with the name %+q. Names are unique within a message",
+			return fmt.Errorf("two documents with the name %+q. Names must be unique within a message",
 				clip(d.Name, maxReason))
 		case d.Type == "":
 			return fmt.Errorf("document %d without a type", i+1)
 		case !looksLikeObject(d.Content):
 			return fmt.Errorf("document %d (%s) with content that is not one JSON object", i+1, clip(d.Type, maxReason))
 		case d.TTL < 0 || d.TTL%time.Second != 0:
-			return fmt.Errorf("document %d (%s) with the time to live %v, which is not a number of whole seconds",
+			return fmt.Errorf("document %d (%s) with the TTL %v. Use a positive number of whole seconds",
 				i+1, clip(d.Type, maxReason), d.TTL)
 		}
 
@@ -289,7 +284,8 @@ func CheckDocuments(documents []Document) error {
 	return nil
 }
 
-// looksLikeObject reports whether a content looks like one JSON object, from its first and last characters.
+// looksLikeObject reports whether a content looks like one JSON object, from its first and last
+// characters.
 func looksLikeObject(content []byte) bool {
 	c := bytes.Trim(content, " \t\r\n")
 	return len(c) >= 2 && c[0] == '{' && c[len(c)-1] == '}'

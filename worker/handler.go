@@ -104,9 +104,9 @@ func RetryAfter(d time.Duration, err error) error {
 // The causes with which the context of a handler ends.
 var (
 	// ErrLockLost means that the message lock is lost. Another worker may have the message.
-	ErrLockLost = errors.New("worker: the lock of the message is lost")
+	ErrLockLost = errors.New("worker: message lock lost")
 	// ErrStopping: the worker must stop now.
 	ErrStopping = errors.New("worker: the worker is stopping")
 	// ErrHandlerTimeout means that the handler exceeded its timeout.
-	ErrHandlerTimeout = errors.New("worker: the handler's time is up")
+	ErrHandlerTimeout = errors.New("worker: handler timed out")
 )

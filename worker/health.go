@@ -66,8 +66,8 @@ type conditions struct {
 func newConditions(observe func(Event)) *conditions {
 	now := time.Now()
 	return &conditions{observe: observe, reported: map[string]bool{}, problems: map[string]Problem{
-		partStore:  {Part: partStore, Detail: "the store has not answered yet", Since: now},
-		partBroker: {Part: partBroker, Detail: "the broker has not answered yet", Since: now},
+		partStore:  {Part: partStore, Detail: "the store has not responded yet", Since: now},
+		partBroker: {Part: partBroker, Detail: "the broker has not responded yet", Since: now},
 	}}
 }
 

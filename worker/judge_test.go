@@ -139,7 +139,7 @@ func TestJudge_NamesOtherProgram(t *testing.T) {
 	require.Empty(t, process("orders").Detail)
 	again := process("payments")
 	require.Equal(t, worker.Duplicate, again.Judgement)
-	require.Contains(t, again.Detail, "The program orders has processed this message, and payments makes nothing of it.")
+	require.Contains(t, again.Detail, "The program orders already committed this message, so payments skipped it as a duplicate.")
 }
 
 func TestCommit_RequiresSufficientLock(t *testing.T) {

@@ -44,10 +44,9 @@ func (o *containedObserver) Observe(e Event) {
 			err := &supervise.PanicError{Value: v, Trace: debug.Stack()}
 			o.reported.Do(func() {
 				e.Detail = fmt.Sprintf(
-					"The observer of this program panicked when it was told of the event %s. The message does not suffer from it, and "+
-						"later panics of the observer are not logged. Fix the observer.",
-					e.Kind,
-				)
+					"Config.Observer panicked on the event %s. Messages are not affected, and further observer "+
+						"panics are not logged. Fix the observer.",
+					e.Kind)
 				e.Kind = EventPanicked
 				e.Err = err
 				e.Stack = string(err.Trace)

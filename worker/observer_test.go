@@ -20,7 +20,7 @@ func TestAnObserverThatPanicsCostsNoMessage(t *testing.T) {
 		e.end(w)
 		lines := e.logs.lines("panicked")
 		require.Len(e, lines, 1, "it is told once")
-		require.Contains(e, lines[0]["detail"], "The observer of this program panicked")
+		require.Contains(e, lines[0]["detail"], "Config.Observer panicked")
 		require.Contains(e, lines[0]["error"], "no metrics of")
 		require.Contains(e, lines[0]["stack"], "observer_test.go")
 	})

@@ -22,7 +22,7 @@ import (
 const maxUnrecorded = 100_000
 
 var (
-	errNoSender           = errors.New("this program has no sender")
+	errNoSender           = errors.New("this program has no sender. Set Config.Outbox or WORKER_DESTINATIONS")
 	errForeignDestination = errors.New(
 		"it is not a destination of this program. Add it to WORKER_DESTINATIONS, unless another program sends there")
 )

@@ -374,7 +374,7 @@ func TestOutbox_RejectsInvalidMessages(t *testing.T) {
 	}{
 		{"without a name", with(func(o *worker.Outgoing) { o.Name = "" }), "Name"},
 		{"to nowhere", with(func(o *worker.Outgoing) { o.To = "" }), "no To"},
-		{"to a queue that the program does not send to", with(func(o *worker.Outgoing) { o.To = "payments" }), "none of the destinations"},
+		{"to a queue that the program does not send to", with(func(o *worker.Outgoing) { o.To = "payments" }), "a destination that is not configured"},
 		{"too large", with(func(o *worker.Outgoing) { o.Body = make([]byte, 300<<10) }), "by reference"},
 		{"too large by its properties", with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": strings.Repeat("x", 300<<10)} }), "by reference"},
 		{"too large by its properties for any destination", with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": strings.Repeat("x", 62<<10)} }), "in the Body"},
@@ -436,7 +436,7 @@ func TestReply_RejectsUndeclaredAddress(t *testing.T) {
 		e.sendAll(&azservicebus.Message{MessageID: &id, ReplyTo: &to, Body: []byte(`{}`)})
 		w := e.start(sending(e))
 		e.await(time.Second, "dead-lettered", func() bool { return len(e.deadLetters()) == 1 })
-		require.Contains(e, e.deadLetters()[0].DeadLetterErrorDescription, "is a reply to none of the destinations")
+		require.Contains(e, e.deadLetters()[0].DeadLetterErrorDescription, "is a reply to a destination that is not configured")
 		e.end(w)
 	})
 }
@@ -495,5 +495,5 @@ func TestOutbox_IsKeptWithoutSender(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, overdue, 1)
 	_, err = other.Relay(t.Context(), overdue[0])
-	require.EqualError(t, err, "this program has no sender")
+	require.EqualError(t, err, "this program has no sender. Set Config.Outbox or WORKER_DESTINATIONS")
 }

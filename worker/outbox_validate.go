@@ -78,7 +78,7 @@ func (c OutboxConfig) checkMessages(messages []Outgoing, replay time.Duration, i
 
 // checkMessage returns an error that completes the sentence "a message that ...".
 func (c OutboxConfig) checkMessage(o Outgoing, replyTo string) error {
-	const undeclared = "none of the destinations of this program. " +
+	const undeclared = "a destination that is not configured. " +
 		"Add it to Config.Outbox.Destinations (WORKER_DESTINATIONS), or Reject the message"
 
 	switch {

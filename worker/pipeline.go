@@ -50,7 +50,7 @@ func NewPipeline(c Config, s Store, h Handler) (*Pipeline, error) {
 		return nil, err
 	}
 	if isNil(s) || isNil(h) {
-		return nil, errors.New("worker: a store and a handler are needed")
+		return nil, errors.New("worker: store and handler must not be nil")
 	}
 	if err := validateHandler(h); err != nil {
 		return nil, err

@@ -63,18 +63,17 @@ func (p *Pipeline) judge(r *progress) {
 	}
 }
 
-// otherProgramWarning returns a warning if another program committed the message. That is correct only if this
-// program has replaced it.
+// otherProgramWarning returns a warning if another program committed the message. That is correct
+// only if this program has replaced it.
 func otherProgramWarning(c Commit, existing Record) string {
 	if existing.Program == "" || c.Program == "" || existing.Program == c.Program {
 		return ""
 	}
 	return fmt.Sprintf(
-		"The program %s has processed this message, and %s makes nothing of it. Where both are at work, give each a queue of its own, or "+
-			"for a copy of its messages a name of its own (WORKER_CONSUMER).",
-		existing.Program,
-		c.Program,
-	)
+		"The program %s already committed this message, so %s skipped it as a duplicate. "+
+			"If both programs are in use, give each its own queue or subscription and its own consumer name "+
+			"(WORKER_CONSUMER).",
+		existing.Program, c.Program)
 }
 
 // differences returns the paths at which a message differs from a record. It returns nil if the

@@ -74,7 +74,7 @@ func (r *progress) interrupted(cause error) {
 		r.Cause = CauseInProgress
 	case errors.Is(cause, ErrHandlerTimeout):
 		r.decide(CauseHandlerTimeout, reason.Timeout,
-			"The handler was too slow and timed out. Make it faster, or raise the handler timeout.")
+			"The handler timed out. Make it faster or raise WORKER_HANDLER_TIMEOUT, then reprocess this message.")
 	default:
 		r.Cause = CauseStopped
 	}
@@ -87,7 +87,7 @@ func (r *progress) failed(ctx context.Context, err error) {
 
 	if e, ok := errors.AsType[*UnstorableError](err); ok {
 		r.decide(CauseUnstorable, cmp.Or(e.Reason, reason.NeverStorable),
-			cmp.Or(e.Detail, "The store can never take this message: "+errorText(e.Cause)+"."))
+			cmp.Or(e.Detail, "The store permanently rejected this message: "+errorText(e.Cause)+"."))
 		if e.Reason == reason.InvalidEffects {
 			r.Cause = CauseInvalidEffects
 		}

@@ -62,18 +62,22 @@ func (r *Router) choose(m Message) (routeChoice, Handler) {
 func (r *Router) Validate() error {
 	var errs []error
 	if r.by == nil {
-		errs = append(errs, errors.New("worker: Route needs a source of the type, such as BySubject"))
+		errs = append(errs, errors.New("worker: Route needs a TypeSource, such as BySubject"))
 	}
 	if len(r.handlers) == 0 {
 		errs = append(errs, errors.New("worker: Route needs at least one handler"))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(r.handlers)) {
-		if name == "" || isNil(r.handlers[name]) {
-			errs = append(errs,
-				fmt.Errorf("worker: Route has the type %+q and the handler %v. Give both", name, r.handlers[name]))
-		} else if err := validateHandler(r.handlers[name]); err != nil {
-			errs = append(errs, fmt.Errorf("route %+q: %w", name, err))
+		switch h := r.handlers[name]; {
+		case name == "":
+			errs = append(errs, errors.New("worker: Route has an empty type name"))
+		case isNil(h):
+			errs = append(errs, fmt.Errorf("worker: Route has a nil handler for the type %+q", name))
+		default:
+			if err := validateHandler(h); err != nil {
+				errs = append(errs, fmt.Errorf("route %+q: %w", name, err))
+			}
 		}
 	}
 
@@ -106,10 +110,11 @@ func (r *Router) Handle(ctx context.Context, m Message) (Effects, error) {
 	}
 	if name == "" {
 		return Effects{}, Reject(reason.UnknownType,
-			errors.New("the message does not say its type, by which this program finds the handler"))
+			errors.New("the message has no type to route by. Correct the sender or the TypeSource"))
 	}
-	return Effects{}, Reject(reason.UnknownType,
-		fmt.Errorf("this program has no handler for messages of the type %+q", clip(name, maxReason)))
+	return Effects{}, Reject(reason.UnknownType, fmt.Errorf(
+		"no handler is registered for the message type %+q. Add one and reprocess this message, or discard it",
+		clip(name, maxReason)))
 }
 
 // dispatch calls the handler of a route. If an earlier attempt is still in doubt although the route

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrNotFound is returned by [Store.Find] when nothing is stored under the id.
-var ErrNotFound = errors.New("worker: no document under this id")
+var ErrNotFound = errors.New("worker: document not found")
 
 // ErrConditionFailed is the cause of a [StateMovedError] when the condition of a patch is false, or
 // an inserted document exists, although everything that the handler read is unchanged.

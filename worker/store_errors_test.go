@@ -22,7 +22,7 @@ func TestStoreErrors_Defaults(t *testing.T) {
 		cause        worker.Cause
 		reason, says string
 	}{
-		{"unstorable, and why", &worker.UnstorableError{Cause: cause}, worker.CauseUnstorable, reason.NeverStorable, "can never take this message: column too short."},
+		{"unstorable, and why", &worker.UnstorableError{Cause: cause}, worker.CauseUnstorable, reason.NeverStorable, "permanently rejected this message: column too short."},
 		{"unstorable", &worker.UnstorableError{}, worker.CauseUnstorable, reason.NeverStorable, "no cause was given"},
 		{"unstorable in words of its own", &worker.UnstorableError{Reason: "TooLong", Detail: "Shorten it.", Cause: cause}, worker.CauseUnstorable, "TooLong", "Shorten it."},
 		{"uncertain, and why", &worker.UncertainError{Cause: cause}, worker.CauseUncertain, reason.NeverStorable, "could not commit this message: column too short."},

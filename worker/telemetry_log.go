@@ -21,7 +21,7 @@ type logLine struct {
 
 // logLines defines how each event kind is logged. Kinds without an entry are only counted.
 var logLines = map[EventKind]logLine{
-	EventConflict:          {slog.LevelError, "other content is stored under the key of the message"},
+	EventConflict:          {slog.LevelError, "key was already committed with different content"},
 	EventDeadLettered:      {slog.LevelWarn, "message dead-lettered"},
 	EventAbandoned:         {slog.LevelWarn, "message abandoned"},
 	EventDeferred:          {slog.LevelWarn, "message deferred"},
@@ -29,17 +29,17 @@ var logLines = map[EventKind]logLine{
 	EventRetryScanFailed:   {slog.LevelWarn, "scan for deferred messages failed"},
 	EventNotSettled:        {slog.LevelWarn, "message left unsettled until its lock expires"},
 	EventPanicked:          {slog.LevelError, "panic while processing a message"},
-	EventSettleFailed:      {slog.LevelWarn, "settlement unknown, redelivery will tell"},
-	EventBreakerOpened:     {slog.LevelError, "store cannot be used, receiving has stopped"},
-	EventBreakerClosed:     {slog.LevelInfo, "store can be used again"},
+	EventSettleFailed:      {slog.LevelWarn, "settlement not confirmed, message may be redelivered"},
+	EventBreakerOpened:     {slog.LevelError, "store unavailable, receiving paused"},
+	EventBreakerClosed:     {slog.LevelInfo, "store recovered, receiving resumed"},
 	EventHandlerOutage:     {slog.LevelError, "downstream outage, affected messages are waiting"},
 	EventHandlerRecovered:  {slog.LevelInfo, "downstream outage ended"},
-	EventReceivePanicked:   {slog.LevelError, "client panicked over a message, receiving one at a time"},
+	EventReceivePanicked:   {slog.LevelError, "Service Bus client panicked on a message, receiving one at a time"},
 	EventReceiveUnreadable: {slog.LevelError, "cannot peek at the queue, receiving one at a time"},
 	EventThinLine:          {slog.LevelWarn, "low bandwidth, requesting smaller batches"},
 	EventNotReady:          {slog.LevelError, "worker is not ready"},
-	EventSessionStopped:    {slog.LevelError, "session waits until its dead letter is reprocessed or discarded"},
-	EventSessionResumed:    {slog.LevelInfo, "session resumed, its blocking message is no longer queued or dead-lettered"},
+	EventSessionStopped:    {slog.LevelError, "session stopped until its dead letter is reprocessed or discarded"},
+	EventSessionResumed:    {slog.LevelInfo, "session resumed, its blocking message was removed"},
 	EventStarted:           {slog.LevelInfo, "worker started"},
 	EventStopped:           {slog.LevelInfo, "worker stopped"},
 	EventCreated:           {slog.LevelDebug, "message committed"},
@@ -47,16 +47,16 @@ var logLines = map[EventKind]logLine{
 	EventRedelivered:       {slog.LevelDebug, "message committed"},
 	EventDuplicate:         {slog.LevelDebug, "message committed"},
 	EventStale:             {slog.LevelDebug, "message committed"},
-	EventDestinationDown:   {slog.LevelError, "destination cannot be sent to, its messages wait in the store"},
-	EventDestinationUp:     {slog.LevelInfo, "destination can be sent to again"},
-	EventWaiting:           {slog.LevelWarn, "committed messages wait to be sent"},
-	EventSweepFailed:       {slog.LevelWarn, "store could not be searched for messages to send"},
-	EventUnrecorded:        {slog.LevelInfo, "messages were sent, and may be sent again with the same ids"},
-	EventSent:              {slog.LevelDebug, "outgoing messages"},
-	EventUnsent:            {slog.LevelDebug, "outgoing messages"},
-	EventRelayed:           {slog.LevelDebug, "outgoing messages"},
+	EventDestinationDown:   {slog.LevelError, "destination unavailable, its messages stay in the outbox"},
+	EventDestinationUp:     {slog.LevelInfo, "destination recovered"},
+	EventWaiting:           {slog.LevelWarn, "outbox has unsent messages"},
+	EventSweepFailed:       {slog.LevelWarn, "scan for unsent outbox messages failed"},
+	EventUnrecorded:        {slog.LevelInfo, "could not mark messages as sent, they may be resent with the same IDs"},
+	EventSent:              {slog.LevelDebug, "outgoing messages sent"},
+	EventUnsent:            {slog.LevelDebug, "outgoing messages left to the relay"},
+	EventRelayed:           {slog.LevelDebug, "outgoing messages sent by the relay"},
 	EventIgnored:           {slog.LevelDebug, "message ignored"},
-	EventRetried:           {slog.LevelDebug, "message is tried again"},
+	EventRetried:           {slog.LevelDebug, "retrying message"},
 	EventLockLost:          {slog.LevelWarn, "lock lost before the commit"},
 	EventReceiverReplaced:  {slog.LevelWarn, "receiver replaced"},
 	EventReady:             {slog.LevelInfo, "worker is ready"},
@@ -73,7 +73,7 @@ func lineOf(e Event) (logLine, bool) {
 	case e.Kind == EventReceiverReplaced && e.Reason == receiver.ReplacedLost:
 		l.level = slog.LevelInfo // which is normal now and then
 	case e.Kind == EventReady && e.Detail != "":
-		l.text = "a part of the worker is ready again"
+		l.text = "worker partly recovered"
 	}
 	return l, ok
 }

@@ -20,10 +20,10 @@ func TestWhatIsHarmlessIsLoggedAsSuch(t *testing.T) {
 		{"a receiver that fails", Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedFailing}, logLine{slog.LevelWarn, "receiver replaced"}},
 		{"a link lost now and then", Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedLost}, logLine{slog.LevelInfo, "receiver replaced"}},
 		{"a worker that is ready", Event{Kind: EventReady}, logLine{slog.LevelInfo, "worker is ready"}},
-		{"a part that is", Event{Kind: EventReady, Detail: "still not ready: store"}, logLine{slog.LevelInfo, "a part of the worker is ready again"}},
+		{"a part that is", Event{Kind: EventReady, Detail: "still not ready: store"}, logLine{slog.LevelInfo, "worker partly recovered"}},
 		{"a duplicate", Event{Kind: EventDuplicate, Cause: CauseCommitted}, logLine{slog.LevelDebug, "message committed"}},
 		{"a duplicate of another program's", Event{Kind: EventDuplicate, Cause: CauseCommitted, Detail: "..."}, logLine{slog.LevelWarn, "another program has processed the message"}},
-		{"a conflict", Event{Kind: EventConflict}, logLine{slog.LevelError, "other content is stored under the key of the message"}},
+		{"a conflict", Event{Kind: EventConflict}, logLine{slog.LevelError, "key was already committed with different content"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l, logged := lineOf(tt.e)

@@ -68,43 +68,44 @@ func counters() []counterSpec {
 		{
 			"orderworker.content_conflicts",
 			"{message}",
-			"Alert: messages under whose key other content is stored",
+			"Messages whose key was already committed with different content",
 			[]EventKind{EventConflict},
 		},
 		{"orderworker.dead_lettered", "{message}", "Messages dead-lettered, by reason", []EventKind{EventDeadLettered}},
 		{"orderworker.abandoned", "{message}", "Messages abandoned, by cause", []EventKind{EventAbandoned}},
 		{"orderworker.deferred", "{message}", "Messages deferred, by cause", []EventKind{EventDeferred}},
-		{"orderworker.not_settled", "{message}", "Messages left to their lock, by cause", []EventKind{EventNotSettled}},
+		{"orderworker.not_settled", "{message}", "Messages left unsettled, by cause", []EventKind{EventNotSettled}},
 		{
 			"orderworker.settle.failures",
 			"{message}",
-			"Settlements of which it is not known whether they happened",
+			"Settlements that the broker did not confirm",
 			[]EventKind{EventSettleFailed},
 		},
 		{
 			"orderworker.locks.lost",
 			"{lock}",
-			"Locks lost, by whether the message was committed before",
+			"Locks lost, by whether the message was already committed",
 			[]EventKind{EventLockLost},
 		},
-		{"orderworker.retries", "{retry}", "Tries repeated in place, by cause", []EventKind{EventRetried}},
+		{"orderworker.retries", "{retry}", "Retries within a delivery, by cause", []EventKind{EventRetried}},
 		{
 			"orderworker.receivers.replaced",
 			"{receiver}",
-			"Receivers given up, by reason",
+			"Receivers replaced, by reason",
 			[]EventKind{EventReceiverReplaced},
 		},
-		{"orderworker.receive.panics", "{call}", "Panics of the broker's client", []EventKind{EventReceivePanicked}},
+		{"orderworker.receive.panics", "{call}", "Panics in the Service Bus client", []EventKind{EventReceivePanicked}},
 		{
 			"orderworker.breaker.opened",
 			"{incident}",
-			"Times that the store could not be used, by cause",
+			"Store and downstream outages, by cause",
 			[]EventKind{EventBreakerOpened, EventHandlerOutage},
 		},
 		{
 			"orderworker.outgoing",
 			"{message}",
-			"Outgoing messages, by outcome: sent, relayed; and left_unsent, the incoming messages whose outgoing ones were left to the relay",
+			"Outgoing messages, by outcome: sent, relayed. The outcome left_unsent counts incoming messages whose " +
+				"outbox was left to the relay",
 			[]EventKind{EventSent, EventRelayed, EventUnsent},
 		},
 	}
@@ -152,11 +153,11 @@ func newTelemetry(c Config, queue string, w *Worker) (*telemetry, error) {
 	) // a message may wait for the length of an outage
 	errs = append(errs, err)
 	t.lag, err = m.Float64Histogram("orderworker.lag", metric.WithUnit("s"),
-		metric.WithDescription("Time from enqueueing to receipt, by two clocks"),
+		metric.WithDescription("Time from enqueueing to receipt, subject to clock skew"),
 		metric.WithExplicitBucketBoundaries(.05, .25, 1, 5, 15, 60, 300, 1800, 7200, 86400))
 	errs = append(errs, err)
 	t.inFlight, err = m.Int64UpDownCounter("orderworker.in_flight", metric.WithUnit("{message}"),
-		metric.WithDescription("Messages in process"))
+		metric.WithDescription("Messages in flight"))
 	return t, errors.Join(
 		append(errs, err, w.observeState(m, metric.WithAttributes(t.queue)))...)
 }
@@ -166,11 +167,11 @@ func newTelemetry(c Config, queue string, w *Worker) (*telemetry, error) {
 func (w *Worker) observeState(m metric.Meter, queue metric.MeasurementOption) error {
 	c := w.config
 	state, err := m.Int64ObservableGauge("orderworker.breaker.state",
-		metric.WithDescription("1 for the state that the breaker is in"))
+		metric.WithDescription("1 for the circuit breaker's current state"))
 	age, ageErr := m.Float64ObservableGauge("orderworker.outbox.oldest_age", metric.WithUnit("s"),
 		metric.WithDescription("Age of the oldest committed message that a sweep could not send"))
 	sessions, sessionsErr := m.Int64ObservableGauge("orderworker.sessions.stopped", metric.WithUnit("{session}"),
-		metric.WithDescription("Sessions that this worker holds until their dead letters are dealt with"))
+		metric.WithDescription("Stopped sessions that this worker holds until their dead letters are resolved"))
 	retries, retriesErr := m.Int64ObservableGauge("orderworker.retries.waiting", metric.WithUnit("{message}"),
 		metric.WithDescription("Messages waiting for a retry: locked by this worker, or deferred by any"))
 	late, lateErr := m.Int64ObservableGauge("orderworker.retries.overdue", metric.WithUnit("{message}"),

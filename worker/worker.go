@@ -76,15 +76,15 @@ func New(c Config, b Broker, s Store, h Handler) (*Worker, error) {
 		return nil, err
 	}
 	if isNil(b) {
-		return nil, errors.New("worker: a broker is needed")
+		return nil, errors.New("worker: broker is nil")
 	}
 	if b.Queue() == "" {
-		return nil, errors.New("worker: the broker needs the name of a queue")
+		return nil, errors.New("worker: the broker's queue name is empty")
 	}
 
 	sessions, ok := b.(SessionBroker)
 	if c.Sessions && !ok {
-		return nil, errors.New("worker: the broker accepts no sessions")
+		return nil, errors.New("worker: Config.Sessions requires a broker that implements SessionBroker")
 	}
 	if !c.Sessions {
 		sessions = nil

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// forceStopTimeout limits how long a cancelled delivery may take to end: the handler's grace period plus
-	// the settlement.
+	// forceStopTimeout limits how long a cancelled delivery may take to end: the handler's grace
+	// period plus the settlement.
 	forceStopTimeout = callGrace + forcedSettleTimeout + time.Second
 	// detachTimeout limits the wait for a receiver's link credit to be withdrawn.
 	detachTimeout = time.Second
@@ -31,7 +31,7 @@ const (
 // the rest and closes the connection. [Worker.Abort] skips the wait.
 func (w *Worker) Run(ctx context.Context) error {
 	if w.started.Swap(true) {
-		return errors.New("worker: a worker runs once. Make another with New")
+		return errors.New("worker: Run may be called only once. Create another worker with New")
 	}
 
 	ctx, stop := context.WithCancel(ctx)

@@ -26,12 +26,12 @@ func TestWhatIsMissingIsSaidBeforeTheFirstMessage(t *testing.T) {
 		handler worker.Handler
 		says    string
 	}{
-		{"no broker", nil, store, handler, "a broker is needed"},
-		{"no store", broker, nil, handler, "a store and a handler are needed"},
-		{"the store of an open that failed", broker, (*storetest.Mem)(nil), handler, "a store and a handler are needed"},
-		{"no handler", broker, store, nil, "a store and a handler are needed"},
-		{"a function that is nil", broker, store, worker.HandlerFunc(nil), "a store and a handler are needed"},
-		{"no queue", worker.NewBroker(noClient, ""), store, handler, "name of a queue"},
+		{"no broker", nil, store, handler, "broker is nil"},
+		{"no store", broker, nil, handler, "store and handler must not be nil"},
+		{"the store of an open that failed", broker, (*storetest.Mem)(nil), handler, "store and handler must not be nil"},
+		{"no handler", broker, store, nil, "store and handler must not be nil"},
+		{"a function that is nil", broker, store, worker.HandlerFunc(nil), "store and handler must not be nil"},
+		{"no queue", worker.NewBroker(noClient, ""), store, handler, "queue name is empty"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := worker.New(worker.Config{}, tt.broker, tt.store, tt.handler)
@@ -51,7 +51,7 @@ func TestABrokerSaysWhatIsWrongWithItsClients(t *testing.T) {
 		client func() (*azservicebus.Client, error)
 		says   string
 	}{
-		{"no function", nil, "given no function"},
+		{"no function", nil, "client factory is nil"},
 		{"no client and no error", noClient, "neither a client nor an error"},
 		{"one client for all receivers", func() (*azservicebus.Client, error) { return shared, nil }, "a new client each time"},
 	} {

@@ -125,8 +125,7 @@ func (b *Breaker) broadcastLocked() {
 }
 
 // ErrNoPermit is returned when a commit may not start and must not wait any longer.
-var ErrNoPermit = errors.New(
-	"worker: the store, or what the handler calls, cannot be used, and the message is not held any longer")
+var ErrNoPermit = errors.New("worker: stopped waiting for the store to become available")
 
 // A Permit allows one commit of a message. It must be returned by [Breaker.Report].
 type Permit struct {
@@ -142,7 +141,8 @@ func (b *Breaker) TryAcquire(message int64) (Permit, bool) {
 }
 
 func (b *Breaker) tryLocked(message int64) (Permit, bool) {
-	// Only the trial during an incident has a deadline, so only there may a suspect wait for others.
+	// Only the trial during an incident has a deadline, so only there may a suspect wait for
+	// others.
 	yields := b.incidentLocked() && !b.suspectsTurn && b.blame.isSuspect(message)
 	permitted := b.state == Closed || b.state == Ramp && b.active < b.limit ||
 		b.state == Trial && b.active == 0 && !yields

@@ -19,12 +19,10 @@ func (r *Receiver) reportIfSlow(f func() error) error {
 	reported := make(chan struct{})
 	timer := time.AfterFunc(slowAfter, func() {
 		defer close(reported)
-		r.config.Notify(
-			Notice{
-				Kind:   Unreachable,
-				Detail: fmt.Sprintf("no answer for %v: %s", slowAfter, brokerfault.Connection.Advice()),
-			},
-		)
+		r.config.Notify(Notice{
+			Kind:   Unreachable,
+			Detail: fmt.Sprintf("no response for %v: %s", slowAfter, brokerfault.Connection.Advice()),
+		})
 	})
 	err := f()
 	if !timer.Stop() {
@@ -101,16 +99,16 @@ func (r *Receiver) reached(l *Link) {
 }
 
 const (
-	// peekSuspension is how long peeking is suspended after it fails on a reachable queue. firstPeekSuspension
-	// applies to the first failure, since the broker may have recovered between the peek and the
-	// reachability check.
+	// peekSuspension is how long peeking is suspended after it fails on a reachable queue.
+	// firstPeekSuspension applies to the first failure, since the broker may have recovered between
+	// the peek and the reachability check.
 	peekSuspension      = 10 * time.Minute
 	firstPeekSuspension = 15 * time.Second
 	// pingTimeout limits the reachability check after a failed peek. An undecodable message drops
 	// the client's connection, and it waits up to 5.2 s before reconnecting.
 	pingTimeout = 8 * time.Second
-	// flapLifetime is the link lifetime up to which a loss is attributed to a flapping broker rather
-	// than to a message.
+	// flapLifetime is the link lifetime up to which a loss is attributed to a flapping broker
+	// rather than to a message.
 	flapLifetime = 5 * time.Second
 )
 
@@ -147,13 +145,12 @@ func (r *Receiver) unreadable() {
 		return
 	}
 
-	r.config.Notify(
-		Notice{
-			Kind: Unreadable,
-			Detail: "the queue answers and cannot be looked at. As a rule a message in it has a property of a type that " +
-				"the broker's client cannot read, decimal or char. Messages are received one at a time to isolate it; the broker dead-letters it in the end",
-		},
-	)
+	r.config.Notify(Notice{
+		Kind: Unreadable,
+		Detail: "the queue is reachable but peeking fails. Usually a message has a decimal or char property, which " +
+			"the Service Bus client cannot decode. Messages are received one at a time until the broker " +
+			"dead-letters it. Have the sender use strings for those properties",
+	})
 }
 
 // linkLost records that a receive call lost its link before any message arrived. That is usually

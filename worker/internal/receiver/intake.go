@@ -35,8 +35,8 @@ type intake struct {
 	mu       sync.Mutex
 	limit    int // 0 while nothing is limited
 	arrivals []arrival
-	// fullLock is how much of a lock a message has at most when it is sent. It is less than configured
-	// when the lock of the queue is shorter, or our clock is ahead.
+	// fullLock is how much of a lock a message has at most when it is sent. It is less than
+	// configured when the lock of the queue is shorter, or our clock is ahead.
 	fullLock time.Duration
 	learned  time.Time
 	// slow is when an aged lock last arrived, and slowSize the message size then, in bytes.
@@ -132,14 +132,10 @@ func (i *intake) lowerLocked(b batch, age time.Duration, size int, rate float64)
 	last := age + time.Duration(float64(b.inTransit*size)/rate*float64(time.Second))
 	if !i.reported {
 		warning = fmt.Sprintf(
-			"a lock of %v arrives with %v left: messages of %d bytes come at %.0f bytes a second. %d are asked for at once. "+
-				"Use a longer lock duration, a lower concurrency, smaller messages or a wider line",
-			i.lock,
-			b.left.Round(time.Millisecond),
-			size,
-			rate,
-			i.limit,
-		)
+			"a lock of %v arrived with %v left, because messages of %d bytes are transferred at %.0f bytes/s. "+
+				"The batch size is now %d. Use a longer lock duration, lower concurrency, smaller messages or "+
+				"more bandwidth",
+			i.lock, b.left.Round(time.Millisecond), size, rate, i.limit)
 		i.reported = true
 	}
 
@@ -185,15 +181,16 @@ func (i *intake) room(n, inFlight int, now time.Time) (maxBatch int, wait time.D
 	return min(n, i.limit), 0
 }
 
-// lowBandwidth reports whether bandwidth is known to be low, so large optional requests should be skipped.
+// lowBandwidth reports whether bandwidth is known to be low, so large optional requests should be
+// skipped.
 func (i *intake) lowBandwidth() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.limit > 0
 }
 
-// measureBatch reports a batch to the intake, and withdraws link credit if messages in transit would
-// arrive with expired locks. It runs before processing starts, so processing uses the new
+// measureBatch reports a batch to the intake, and withdraws link credit if messages in transit
+// would arrive with expired locks. It runs before processing starts, so processing uses the new
 // connection.
 func (r *Receiver) measureBatch(messages []*azservicebus.ReceivedMessage, l *Link) {
 	if len(messages) == 0 {

@@ -27,7 +27,7 @@ const (
 )
 
 // ErrClosed is returned when the connection is closed because the worker stops.
-var ErrClosed = errors.New("worker: the connection is closed because the worker stops")
+var ErrClosed = errors.New("worker: connection closed for shutdown")
 
 // maxFailures is the number of consecutive failures on the management link after which a link is
 // given up. That link can be dead while the one for messages lives: the broker's client never
@@ -201,9 +201,10 @@ func (r *Receiver) closeClient(c Client, timeout time.Duration) {
 	_ = supervise.Do(ctx, nil, r.config.Stuck, c.Close)
 }
 
-// AttemptTimeout is the timeout for a call on attached links. After at least 3.2 s the client resets the
-// connection and retries, and a retried settlement mistakes the local "already settled" flag for
-// success. With a shorter timeout there is one attempt, and nil means that the broker confirmed it.
+// AttemptTimeout is the timeout for a call on attached links. After at least 3.2 s the client
+// resets the connection and retries, and a retried settlement mistakes the local "already settled"
+// flag for success. With a shorter timeout there is one attempt, and nil means that the broker
+// confirmed it.
 const AttemptTimeout = 3 * time.Second
 
 // WallUntil is the time from now to the broker's t. Now has a monotonic reading that t lacks, so it

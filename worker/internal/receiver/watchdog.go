@@ -119,15 +119,16 @@ func (r *Receiver) silence(ctx context.Context, l *Link) {
 	r.suspicion = s
 	switch {
 	case f.unreachable:
-		r.config.Notify(
-			Notice{Kind: Unreachable, Detail: "the queue cannot be looked at. " + brokerfault.Connection.Advice()})
+		r.config.Notify(Notice{
+			Kind:   Unreachable,
+			Detail: "cannot peek at the queue: " + brokerfault.Connection.Advice(),
+		})
 	case f.stalled:
-		r.config.Notify(
-			Notice{
-				Kind:   Stalled,
-				Detail: "messages wait in the queue and none arrives, although the receiver was replaced. Look at the state of the namespace, and restart the worker if other workers receive",
-			},
-		)
+		r.config.Notify(Notice{
+			Kind: Stalled,
+			Detail: "the queue has messages but this worker receives none, even after reconnecting. " +
+				"Check the health of the Service Bus namespace. If other replicas are receiving, restart this one",
+		})
 	case seen.waiting == 0:
 		r.config.Notify(Notice{Kind: NoneWaiting})
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrStuck matches any [StuckError].
-var ErrStuck = errors.New("worker: a call did not return although its context had ended")
+var ErrStuck = errors.New("worker: call did not return after its context ended")
 
 // A StuckError is returned instead of the result of a call that did not return in time although its
 // context had ended.

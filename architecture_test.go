@@ -1,5 +1,4 @@
-// Package orderworker_test holds the rules that no compiler checks: who may import whom, what the
-// production program is made of, and how every file is written.
+// Package orderworker_test checks repository-wide rules: imports, dependencies and documentation.
 package orderworker_test
 
 import (
@@ -24,39 +23,74 @@ var update = flag.Bool("update", false, "write the golden files instead of compa
 
 const module = "github.com/orderworker/orderworker/"
 
-// arrows say what a package and everything that it is built from must not contain.
-var arrows = []struct {
-	packages string
-	never    []string
-	because  string
+// importRules lists the direct or transitive imports that each package must not have.
+var importRules = []struct {
+	packages  string
+	forbidden []string
+	because   string
 }{
-	{"./cmd/orderworker", []string{module + "testenv", module + "worker/storetest", module + "worker/workertest", "testing"}, "emulators and test helpers have no business in production"},
-	{"./docs/examples/...", []string{module + "testenv", module + "worker/storetest", "testing"}, "an example is a program like any other"},
-	{"./worker", []string{"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos", module + "cosmosstore", module + "testenv", "testing"}, "the engine works with any store"},
-	{"./internal/deadletter/...", []string{"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos", module + "cosmosstore", module + "testenv"}, "the review works with any store"},
-	{"./worker/admission", []string{module + "cosmosstore", module + "testenv", "net/http/httptest"}, "admission is a pure function of a message"},
-	{"./worker/fingerprint", []string{"github.com/Azure"}, "a fingerprint is about bytes alone"},
+	{
+		"./cmd/orderworker",
+		[]string{module + "testenv", module + "worker/storetest", module + "worker/workertest", "testing"},
+		"emulators and test helpers must not ship",
+	},
+	{
+		"./docs/examples/...", []string{module + "testenv", module + "worker/storetest", "testing"},
+		"examples are production programs",
+	},
+	{
+		"./worker", []string{
+			"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos", module + "cosmosstore", module + "testenv",
+			"testing",
+		}, "the engine works with any store",
+	},
+	{
+		"./internal/deadletter/...",
+		[]string{"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos", module + "cosmosstore", module + "testenv"},
+		"dead-letter review works with any store",
+	},
+	{
+		"./worker/admission", []string{module + "cosmosstore", module + "testenv", "net/http/httptest"},
+		"admission is a pure function of a message",
+	},
+	{"./worker/fingerprint", []string{"github.com/Azure"}, "fingerprints depend only on bytes"},
 	{"./worker/identity", []string{"github.com/Azure"}, "a document id is a pure function of a key"},
-	{"./worker/storetest", []string{"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos", module + "cosmosstore", module + "testenv", "github.com/stretchr"}, "the contract fits every store, and brings no library"},
-	{"./cosmosstore", []string{module + "testenv", module + "worker/storetest", module + "internal/deadletter", "testing"}, "the store knows the engine and Cosmos DB, nothing else"},
-	{"./testenv/...", []string{"github.com/Azure", module + "worker", module + "cosmosstore", module + "cmd"}, "a mistake that both sides share would cancel itself out"},
-	{"./cmd/devenv", []string{"github.com/Azure", module + "worker", module + "cosmosstore"}, "the demonstration starts the real program and judges it from outside"},
+	{
+		"./worker/storetest", []string{
+			"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos", module + "cosmosstore", module + "testenv",
+			"github.com/stretchr",
+		}, "the contract suits any store and adds no dependency",
+	},
+	{
+		"./cosmosstore",
+		[]string{module + "testenv", module + "worker/storetest", module + "internal/deadletter", "testing"},
+		"the store depends only on the engine and Cosmos DB",
+	},
+	{
+		"./testenv/...", []string{"github.com/Azure", module + "worker", module + "cosmosstore", module + "cmd"},
+		"a bug shared by client and emulator would go unnoticed",
+	},
+	{
+		"./cmd/devenv", []string{"github.com/Azure", module + "worker", module + "cosmosstore"},
+		"the demo tests the real program as a black box",
+	},
 }
 
-func TestNobodyImportsWhatHeMustNot(t *testing.T) {
-	for _, a := range arrows {
-		t.Run(a.packages, func(t *testing.T) {
-			for _, dep := range goList(t, "-deps", "-f", "{{.ImportPath}}", a.packages) {
-				for _, never := range a.never {
-					require.False(t, dep == never || strings.HasPrefix(dep, never+"/"),
-						"%s is built from %s: %s. See who imports it with: go list -deps -f '{{.ImportPath}} {{.Imports}}' %s", a.packages, dep, a.because, a.packages)
+func TestImports_FollowLayering(t *testing.T) {
+	for _, rule := range importRules {
+		t.Run(rule.packages, func(t *testing.T) {
+			for _, dep := range goList(t, "-deps", "-f", "{{.ImportPath}}", rule.packages) {
+				for _, forbidden := range rule.forbidden {
+					require.False(t, dep == forbidden || strings.HasPrefix(dep, forbidden+"/"),
+						"%s depends on %s: %s. Trace it with: go list -deps -f '{{.ImportPath}} {{.Imports}}' %s",
+						rule.packages, dep, rule.because, rule.packages)
 				}
 			}
 		})
 	}
 }
 
-func TestOnlyTheStoreImportsTheCosmosClient(t *testing.T) {
+func TestImports_RestrictCosmosSDK(t *testing.T) {
 	allowed := []string{module + "cosmosstore", module + "worker/app"}
 	for _, row := range goList(t, "-f", "{{.ImportPath}} {{.Imports}}", "./...") {
 		path, imports, _ := strings.Cut(row, " ")
@@ -66,9 +100,8 @@ func TestOnlyTheStoreImportsTheCosmosClient(t *testing.T) {
 	}
 }
 
-// TestTheProductionProgramIsMadeOfWhatWasReviewed compares the modules in the program with a list
-// that people have read. After a change that is wanted: go test . -run Reviewed -update.
-func TestTheProductionProgramIsMadeOfWhatWasReviewed(t *testing.T) {
+// After an intended change, run: go test . -run Reviewed -update.
+func TestModules_MatchReviewedList(t *testing.T) {
 	modules := goList(t, "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", "./cmd/orderworker")
 	slices.Sort(modules)
 	got := strings.Join(slices.Compact(modules), "\n") + "\n"
@@ -77,12 +110,13 @@ func TestTheProductionProgramIsMadeOfWhatWasReviewed(t *testing.T) {
 		require.NoError(t, os.MkdirAll("testdata", 0o755))
 		require.NoError(t, os.WriteFile(golden, []byte(got), 0o644))
 	}
+
 	want, err := os.ReadFile(golden)
 	require.NoError(t, err)
-	require.Equal(t, string(want), got, "the program is built from other modules than %s says", golden)
+	require.Equal(t, string(want), got, "the linked modules differ from %s", golden)
 }
 
-func TestEveryPackageSaysWhatItIs(t *testing.T) {
+func TestPackages_HaveDocComment(t *testing.T) {
 	for _, row := range goList(t, "-f", "{{.ImportPath}}|{{len .GoFiles}}|{{.Doc}}", "./...") {
 		fields := strings.SplitN(row, "|", 3)
 		if fields[1] != "0" {
@@ -96,6 +130,7 @@ func TestShippedCode_HasNoInit(t *testing.T) {
 		if strings.HasSuffix(path, "_test.go") {
 			return
 		}
+
 		for _, d := range file.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok {
 				require.False(t, f.Recv == nil && f.Name.Name == "init", "%s has an init function", path)
@@ -104,15 +139,18 @@ func TestShippedCode_HasNoInit(t *testing.T) {
 	})
 }
 
-// TestNoFileHidesAnything looks for unfinished work and for characters that the eye does not see.
-func TestNoFileHidesAnything(t *testing.T) {
+func TestFiles_HaveNoMarkersOrInvisibleCharacters(t *testing.T) {
 	marks := []string{"TO" + "DO", "FIX" + "ME", "XX" + "X:"}
-	eachFile(t, []string{".go", ".md", ".bicep", ".json", ".sh", ".yaml", ".yml", ".mod", "Makefile", "Dockerfile"}, func(path string, text []byte) {
+	suffixes := []string{".go", ".md", ".bicep", ".json", ".sh", ".yaml", ".yml", ".mod", "Makefile", "Dockerfile"}
+
+	eachFile(t, suffixes, func(path string, text []byte) {
 		for _, mark := range marks {
 			require.False(t, bytes.Contains(text, []byte(mark)), "%s has a %s", path, mark)
 		}
+
 		for i, r := range string(text) {
-			hidden := r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == unicode.ReplacementChar)
+			hidden := r != '\n' && r != '\t' &&
+				(unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == unicode.ReplacementChar)
 			require.False(t, hidden, "%s has the character %U at byte %d; write it as an escape", path, r, i)
 		}
 	})
@@ -121,7 +159,7 @@ func TestNoFileHidesAnything(t *testing.T) {
 func goList(t *testing.T, args ...string) []string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...)
-	// What counts is the program as it is shipped, wherever the test runs.
+	// Use the release build settings on every host.
 	cmd.Env = append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0", "GOFLAGS=")
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
@@ -130,7 +168,7 @@ func goList(t *testing.T, args ...string) []string {
 	return slices.DeleteFunc(strings.Split(string(out), "\n"), func(s string) bool { return s == "" })
 }
 
-func eachFile(t *testing.T, endings []string, f func(path string, text []byte)) {
+func eachFile(t *testing.T, suffixes []string, f func(path string, text []byte)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		switch {
@@ -138,7 +176,7 @@ func eachFile(t *testing.T, endings []string, f func(path string, text []byte)) 
 			return err
 		case d.IsDir() && (d.Name() == "testdata" || d.Name() == "bin" || d.Name() == ".git"):
 			return filepath.SkipDir
-		case d.IsDir() || !slices.ContainsFunc(endings, func(e string) bool { return strings.HasSuffix(path, e) }):
+		case d.IsDir() || !slices.ContainsFunc(suffixes, func(e string) bool { return strings.HasSuffix(path, e) }):
 			return nil
 		}
 

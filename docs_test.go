@@ -12,11 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestDocumentsNameWhatTheCodeSays holds the pages that alerts and people rely on against the words
-// in the code.
-func TestDocumentsNameWhatTheCodeSays(t *testing.T) {
+func TestDocs_ListTelemetryNames(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct{ page, code, words string }{
+
+	for _, tt := range []struct{ page, code, pattern string }{
 		{"docs/telemetry.md", "worker/telemetry_metrics.go", `"((?:orderworker|messaging)\.[a-z_.]+)"`},
 		{"docs/telemetry.md", "worker/telemetry_log.go", `(?:text|slog\.[A-Z]\w+)\("([a-z_]+)"`},
 		{"docs/telemetry.md", "worker/events.go", `EventKind = "([a-z_]+)"`},
@@ -27,20 +26,23 @@ func TestDocumentsNameWhatTheCodeSays(t *testing.T) {
 		require.NoError(t, err)
 		code, err := os.ReadFile(filepath.FromSlash(tt.code))
 		require.NoError(t, err)
-		found := regexp.MustCompile(tt.words).FindAllSubmatch(code, -1)
-		require.NotEmpty(t, found, "%s has no words like %s any more", tt.code, tt.words)
+
+		found := regexp.MustCompile(tt.pattern).FindAllSubmatch(code, -1)
+		require.NotEmpty(t, found, "%s has no match for %s", tt.code, tt.pattern)
 		for _, m := range found {
-			require.Regexp(t, "`"+regexp.QuoteMeta(string(m[1]))+"`", string(page), "%s does not name %s of %s", tt.page, m[1], tt.code)
+			require.Regexp(t, "`"+regexp.QuoteMeta(string(m[1]))+"`", string(page), "%s does not mention %s from %s",
+				tt.page, m[1], tt.code)
 		}
 	}
 }
 
-// TestThePagesShowCodeThatRuns finds each piece of Go of every page in a program that is tested.
-func TestThePagesShowCodeThatRuns(t *testing.T) {
+func TestDocs_SnippetsComeFromExamples(t *testing.T) {
 	t.Parallel()
+
 	var code strings.Builder
 	programs, err := filepath.Glob(filepath.FromSlash("docs/examples/*/*.go"))
 	require.NoError(t, err)
+
 	for _, p := range programs {
 		text, err := os.ReadFile(p)
 		require.NoError(t, err)
@@ -51,52 +53,56 @@ func TestThePagesShowCodeThatRuns(t *testing.T) {
 	require.NoError(t, err)
 	found := 0
 	for _, page := range pages {
-		for _, piece := range piecesOfGo(t, page) {
+		for _, snippet := range goSnippets(t, page) {
 			found++
-			require.Contains(t, code.String(), piece, page)
+			require.Contains(t, code.String(), snippet, page)
 		}
 	}
 
 	require.Greater(t, found, 5)
 }
 
-// TestTheProgramOfTheReadmeCompiles builds it as if it were a file of this module.
-func TestTheProgramOfTheReadmeCompiles(t *testing.T) {
+// An overlay builds the program as part of this module.
+func TestReadme_ProgramCompiles(t *testing.T) {
 	t.Parallel()
-	pieces := piecesOfGo(t, "README.md")
-	require.Len(t, pieces, 1)
+
+	snippets := goSnippets(t, "README.md")
+	require.Len(t, snippets, 1)
 	dir := t.TempDir()
 	program, overlay := filepath.Join(dir, "main.go"), filepath.Join(dir, "overlay.json")
-	require.NoError(t, os.WriteFile(program, []byte(pieces[0]), 0o600))
+	require.NoError(t, os.WriteFile(program, []byte(snippets[0]), 0o600))
+
 	here, err := filepath.Abs("docs/examples/readme/main.go")
 	require.NoError(t, err)
 	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{here: program}})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(overlay, replace, 0o600))
 
-	// Two packages at once are compiled and not linked.
-	said, err := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "./docs/examples/readme", "./docs/examples/payments").CombinedOutput()
-	require.NoError(t, err, string(said))
+	// Naming two packages makes go build discard its output.
+	output, err := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "./docs/examples/readme",
+		"./docs/examples/payments").
+		CombinedOutput()
+	require.NoError(t, err, string(output))
 }
 
-func piecesOfGo(t *testing.T, page string) (pieces []string) {
+func goSnippets(t *testing.T, page string) (snippets []string) {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
 	for _, m := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		pieces = append(pieces, m[1])
+		snippets = append(snippets, m[1])
 	}
-	return pieces
+	return snippets
 }
 
-// TestGoDocOpensWithCodeThatRuns finds each line of the code at the top of package worker in its
-// example, which is compiled.
-func TestGoDocOpensWithCodeThatRuns(t *testing.T) {
+func TestGodoc_SnippetComesFromExample(t *testing.T) {
 	t.Parallel()
+
 	doc, err := os.ReadFile(filepath.FromSlash("worker/doc.go"))
 	require.NoError(t, err)
 	example, err := os.ReadFile(filepath.FromSlash("worker/example_test.go"))
 	require.NoError(t, err)
+
 	lines := regexp.MustCompile("(?m)^//\t(.*?)( // .*)?$").FindAllStringSubmatch(string(doc), -1)
 	require.Greater(t, len(lines), 8)
 	for _, line := range lines {
@@ -104,14 +110,15 @@ func TestGoDocOpensWithCodeThatRuns(t *testing.T) {
 	}
 }
 
-// TestTheMapNamesWhatExists looks up every file and folder that docs/architecture.md names.
-func TestTheMapNamesWhatExists(t *testing.T) {
+func TestDocs_ArchitecturePathsExist(t *testing.T) {
 	page, err := os.ReadFile("docs/architecture.md")
 	require.NoError(t, err)
-	paths := regexp.MustCompile(`\b(worker|cosmosstore|internal|testenv|cmd|docs|infra|scripts)(/[A-Za-z0-9_.-]*[A-Za-z0-9_])*\b`).FindAllString(string(page), -1)
+	const roots = `\b(worker|cosmosstore|internal|testenv|cmd|docs|infra|scripts)`
+	paths := regexp.MustCompile(roots+`(/[A-Za-z0-9_.-]*[A-Za-z0-9_])*\b`).FindAllString(string(page), -1)
 	require.Greater(t, len(paths), 40)
+
 	for _, path := range paths {
 		_, err := os.Stat(path)
-		require.NoError(t, err, "the map names it")
+		require.NoError(t, err, "listed in docs/architecture.md")
 	}
 }

@@ -22,21 +22,23 @@ var (
 	notSlug  = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
-// TestNoLinkIsDead follows each link of every page to its file and its heading. Links to other
-// sites are not followed.
-func TestNoLinkIsDead(t *testing.T) {
+// External links are not checked.
+func TestLinks_Resolve(t *testing.T) {
 	t.Parallel()
+
 	found := 0
 	require.NoError(t, filepath.WalkDir(".", func(page string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() && slices.Contains([]string{".git", "bin", "dist"}, d.Name()) {
 			return orSkip(err)
 		}
+
 		if filepath.Ext(page) != ".md" {
 			return nil
 		}
+
 		for _, target := range linksOf(t, page) {
 			found++
-			require.Empty(t, deadLink(t, page, target), "%s links to %s", page, target)
+			require.Empty(t, linkProblem(t, page, target), "%s links to %s", page, target)
 		}
 		return nil
 	}))
@@ -44,19 +46,24 @@ func TestNoLinkIsDead(t *testing.T) {
 	require.Greater(t, found, 40)
 }
 
-func TestADeadLinkIsFound(t *testing.T) {
+func TestLinks_DetectBrokenTargets(t *testing.T) {
 	t.Parallel()
-	for target, fault := range map[string]string{
-		"docs/releases.md": "", "docs/releases.md#making-a-release": "", "https://example.com/none": "", "docs": "",
-		"docs/none.md": "no such file", "docs/releases.md#none": "no such heading",
+
+	for target, want := range map[string]string{
+		"docs/releases.md":                  "",
+		"docs/releases.md#making-a-release": "",
+		"https://example.com/none":          "",
+		"docs":                              "",
+		"docs/none.md":                      "no such file",
+		"docs/releases.md#none":             "no such heading",
 	} {
-		require.Equal(t, fault, deadLink(t, "README.md", target), target)
+		require.Equal(t, want, linkProblem(t, "README.md", target), target)
 	}
 }
 
-// TestTheSiteHasEveryPage compares its navigation with the pages and programs of docs/.
-func TestTheSiteHasEveryPage(t *testing.T) {
+func TestSite_ListsEveryPage(t *testing.T) {
 	t.Parallel()
+
 	config, err := os.ReadFile(filepath.FromSlash("site/zensical.toml"))
 	require.NoError(t, err)
 	var want, got []string
@@ -70,21 +77,23 @@ func TestTheSiteHasEveryPage(t *testing.T) {
 	}
 
 	for _, m := range regexp.MustCompile(`= "([a-z/-]+\.md)"`).FindAllSubmatch(config, -1) {
-		if page := string(m[1]); !slices.Contains([]string{"index.md", "changelog.md", "security.md", "contributing.md"}, page) {
+		if page := string(m[1]); !slices.Contains([]string{
+			"index.md", "changelog.md", "security.md", "contributing.md",
+		}, page) {
 			got = append(got, page)
 		}
 	}
 
-	require.ElementsMatch(t, want, got, "the pages of docs/, and those in the navigation of site/zensical.toml")
+	require.ElementsMatch(t, want, got, "the navigation in site/zensical.toml must match docs/")
 }
 
-// TestPicturesSayInWordsWhatTheyShow holds that a drawing has a title and a description, and brings
-// all that it needs.
-func TestPicturesSayInWordsWhatTheyShow(t *testing.T) {
+func TestDiagrams_AreAccessibleAndSelfContained(t *testing.T) {
 	t.Parallel()
+
 	drawings, err := filepath.Glob(filepath.FromSlash("docs/*.svg"))
 	require.NoError(t, err)
 	require.NotEmpty(t, drawings)
+
 	for _, path := range drawings {
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
@@ -92,9 +101,10 @@ func TestPicturesSayInWordsWhatTheyShow(t *testing.T) {
 			Title string `xml:"title"`
 			Desc  string `xml:"desc"`
 		}
+
 		require.NoError(t, xml.Unmarshal(text, &svg), path)
 		require.NotEmpty(t, svg.Title, path)
-		require.Greater(t, len(svg.Desc), 100, "%s: the description is too short for somebody who does not see the picture", path)
+		require.Greater(t, len(svg.Desc), 100, "%s: the description is too short for screen readers", path)
 		require.NotRegexp(t, `href|url\(http|<script|<image`, string(text), path)
 	}
 }
@@ -110,6 +120,7 @@ func linksOf(t *testing.T, page string) (targets []string) {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
+
 	prose := codeSpan.ReplaceAllString(fences.ReplaceAllString(string(text), ""), "")
 	for _, m := range links.FindAllStringSubmatch(prose, -1) {
 		targets = append(targets, m[1])
@@ -117,8 +128,8 @@ func linksOf(t *testing.T, page string) (targets []string) {
 	return targets
 }
 
-// deadLink says what is wrong with a link of a page, or "".
-func deadLink(t *testing.T, page, target string) string {
+// linkProblem returns why a link is broken, or "" if it resolves.
+func linkProblem(t *testing.T, page, target string) string {
 	t.Helper()
 	if strings.Contains(target, "://") || strings.HasPrefix(target, "mailto:") {
 		return ""
@@ -129,9 +140,11 @@ func deadLink(t *testing.T, page, target string) string {
 	if file != "" {
 		path = filepath.Join(filepath.Dir(page), filepath.FromSlash(file))
 	}
+
 	if _, err := os.Stat(path); err != nil {
 		return "no such file"
 	}
+
 	if anchor != "" && filepath.Ext(path) == ".md" && !anchorsOf(t, path)[anchor] {
 		return "no such heading"
 	}
@@ -139,12 +152,12 @@ func deadLink(t *testing.T, page, target string) string {
 	return ""
 }
 
-// anchorsOf makes the anchors of a page's headings as GitHub does: lower case, no punctuation,
-// dashes for spaces.
+// anchorsOf derives heading anchors as GitHub does: lower case, no punctuation, dashes for spaces.
 func anchorsOf(t *testing.T, path string) map[string]bool {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	require.NoError(t, err)
+
 	anchors, times := map[string]bool{}, map[string]int{}
 	for _, m := range headings.FindAllStringSubmatch(fences.ReplaceAllString(string(text), ""), -1) {
 		slug := strings.ReplaceAll(notSlug.ReplaceAllString(strings.ToLower(strings.TrimSpace(m[1])), ""), " ", "-")

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// platforms are those of a release, whose programs may link different modules.
+// platforms are the release targets, which may link different modules.
 var platforms = []string{"linux", "darwin", "windows"}
 
 // allowedLicences are SPDX identifiers. Any other licence needs a review before it is linked.
@@ -22,14 +22,16 @@ var allowedLicences = []string{"Apache-2.0", "BSD-2-Clause", "BSD-3-Clause", "IS
 // After an intended change, run: go test . -run Notices -update.
 func TestNotices_MatchLinkedModules(t *testing.T) {
 	t.Parallel()
+
 	const path = "THIRD-PARTY-NOTICES"
 	got := notices(t, linkedModules(t))
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(got), 0o644))
 	}
+
 	want, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.True(t, string(want) == got, "%s is not made of the linked modules: go test . -run Notices -update", path)
+	require.True(t, string(want) == got, "%s is out of date; run: go test . -run Notices -update", path)
 }
 
 func TestLicenceName_RequiresAllowedLicence(t *testing.T) {
@@ -41,17 +43,19 @@ func TestLicenceName_RequiresAllowedLicence(t *testing.T) {
 	require.Empty(t, licenceName(mit+"\n\nParts are under http://creativecommons.org/licenses/by-nc/4.0"))
 }
 
-// linkedModules are lines of path, version and folder.
+// linkedModules returns one "path version directory" line per module.
 func linkedModules(t *testing.T) []string {
 	t.Helper()
 	var rows []string
 	for _, platform := range platforms {
-		c := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", "{{with .Module}}{{if .Version}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}", "./cmd/...")
+		c := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f",
+			"{{with .Module}}{{if .Version}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}", "./cmd/...")
 		c.Env = append(os.Environ(), "GOOS="+platform, "GOARCH=amd64", "CGO_ENABLED=0")
 		out, err := c.Output()
 		require.NoError(t, err)
 		rows = append(rows, strings.Split(strings.TrimSpace(string(out)), "\n")...)
 	}
+
 	rows = slices.DeleteFunc(rows, func(row string) bool { return row == "" })
 	slices.Sort(rows)
 	return slices.Compact(rows)
@@ -87,11 +91,12 @@ func notices(t *testing.T, modules []string) string {
 	return out.String()
 }
 
-// rootTexts are the files at the root of a module whose names begin so.
+// rootTexts concatenates the files in dir whose names start with one of the prefixes.
 func rootTexts(t *testing.T, dir string, prefixes ...string) string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
+
 	var texts []string
 	for _, e := range entries {
 		upper := strings.ToUpper(e.Name())
@@ -99,6 +104,7 @@ func rootTexts(t *testing.T, dir string, prefixes ...string) string {
 		if e.IsDir() || filepath.Ext(upper) == ".GO" || !named {
 			continue
 		}
+
 		text, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		require.NoError(t, err)
 		texts = append(texts, strings.TrimSpace(strings.ReplaceAll(string(text), "\r\n", "\n")))

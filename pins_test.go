@@ -9,14 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestWhatABuildFetchesIsPinned holds that the actions of the workflows are named by commit, beside
-// the version for people, and the images of the Dockerfile by digest: a tag may name something else
-// tomorrow.
-func TestWhatABuildFetchesIsPinned(t *testing.T) {
+// Tags are mutable, so workflow actions are pinned by commit and images by digest.
+func TestBuild_DependenciesArePinned(t *testing.T) {
 	t.Parallel()
+
 	workflows, err := filepath.Glob(filepath.FromSlash(".github/workflows/*.yml"))
 	require.NoError(t, err)
 	require.NotEmpty(t, workflows)
+
 	for _, path := range workflows {
 		for _, line := range linesWith(t, path, "uses:") {
 			require.Regexp(t, `uses: [\w.-]+/[\w./-]+@[0-9a-f]{40} # v\d+(\.\d+)*$`, line, path)
@@ -34,6 +34,7 @@ func linesWith(t *testing.T, path, word string) (found []string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	require.NoError(t, err)
+
 	for line := range strings.SplitSeq(string(text), "\n") {
 		if strings.Contains(line, word) {
 			found = append(found, line)

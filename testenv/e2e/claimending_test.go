@@ -13,26 +13,26 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// silentRelease is a store that releases claims and says once that it cannot be used.
-type silentRelease struct {
+// lostReleaseStore applies the first claim release but reports it as failed.
+type lostReleaseStore struct {
 	worker.Store
-	said atomic.Bool
+	failed atomic.Bool
 }
 
-func (s *silentRelease) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+func (s *lostReleaseStore) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	o, err := s.Store.Claim(ctx, c)
-	if err == nil && c.Claim.Released && !s.said.Swap(true) {
-		return worker.Outcome{}, &worker.UnavailableError{Cause: errors.New("no answer")}
+	if err == nil && c.Claim.Released && !s.failed.Swap(true) {
+		return worker.Outcome{}, &worker.UnavailableError{Cause: errors.New("no response")}
 	}
 	return o, err
 }
 
-// A handler that ran on under a claim that had been released would not be in the way of a copy, and
-// an attempt after it would not be told of it.
-func TestAHandlerRunsAgainOnlyUnderAClaimOfItsOwnWhenTheReleaseHadNoAnswer(t *testing.T) {
+// Running under a released claim would neither block duplicates nor be visible to later attempts.
+func TestClaim_ReacquiredAfterUnconfirmedRelease(t *testing.T) {
 	inBubble(t, testenv.Options{}, func(w *env) {
-		w.records, w.skipAudit = true, true
-		w.skipCheck = true // whose record comes and goes
+		w.records = true
+		w.skipAudit = true
+		w.skipCheck = true // the inbox record is rewritten
 		var attempts []int
 		w.startWith(worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
 			attempts = append(attempts, m.Claim.Attempt)
@@ -40,7 +40,7 @@ func TestAHandlerRunsAgainOnlyUnderAClaimOfItsOwnWhenTheReleaseHadNoAnswer(t *te
 				return worker.Effects{}, errors.New("the provider is busy")
 			}
 			return worker.Create(worker.Document{Type: "payment", Content: m.Body}), nil
-		}), func(s worker.Store) worker.Store { return &silentRelease{Store: s} }, func(c *worker.Config) {
+		}), func(s worker.Store) worker.Store { return &lostReleaseStore{Store: s} }, func(c *worker.Config) {
 			c.Claim.Lease = 30 * time.Second
 		})
 

@@ -1,9 +1,8 @@
-// Package e2e holds the tests of the whole: the engine, its store over azcosmos and the unmodified
-// SDK clients, against both emulators of package testenv. It has no code of its own.
+// Package e2e tests the engine, cosmosstore and the unmodified Azure SDK clients against the
+// emulators of package testenv.
 //
-// Most tests run in testing/synctest bubbles over in-memory connections, where an hour of waiting
-// costs nothing and a worker dies by having its connections cut at a chosen point. The tests in
-// process_test.go do the same with real processes over real sockets. At the end of every test the
-// whole history is held against every promise of package history, and against the audit of package
-// traffic where a stream was sent.
+// Most tests run in testing/synctest bubbles over in-memory connections, and simulate a crash by
+// cutting a worker's connections. The process tests use real processes and sockets. Unless a test
+// opts out, it ends by checking the invariants of package history and running the audit of package
+// traffic.
 package e2e

@@ -29,41 +29,40 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// env is one environment in a bubble, the workers on it, and what was sent.
+// env holds the emulators, the workers and the messages sent in one test.
 type env struct {
 	*testenv.Env
 	t    *testing.T
 	seed uint64
-	// expect is what the history is held against at the end. Unless a test says otherwise a message
-	// may be dead-lettered only for a conflict or because it cannot be read.
+	// expect configures the final history check. By default, only conflicting or unreadable
+	// messages may be dead-lettered.
 	expect history.Expect
-	// records tells that each message gets an inbox record of its own.
+	// records enables separate inbox records.
 	records bool
-	// next tells that there is a consumer of what the workers send.
-	next bool
-	// provider is where orders are charged, under claims. It may be nil.
+	// hasDownstream is true if a second consumer processes outgoing messages.
+	hasDownstream bool
+	// provider, if not nil, is charged for each order under a claim.
 	provider *traffic.Provider
-	// skew is how far the clocks of the workers are behind that are started next.
+	// skew is how far the clock of each subsequently started worker is behind.
 	skew time.Duration
 	// skipAudit is for tests whose messages are not a stream of orders.
 	skipAudit bool
-	// skipCheck is for tests that mean to break a promise and look for it themselves.
+	// skipCheck is for tests that check invariants themselves.
 	skipCheck bool
-	// evidence is the folder for the history of a broken promise; empty means the system's for
-	// temporary files.
-	evidence string
+	// historyDir is where a failing history is saved. It defaults to the temporary directory.
+	historyDir string
 
 	runners []*runner
 	closers []func() error
 	sent    map[int64]traffic.Message
 }
 
-// inBubble runs a test in a bubble on an environment whose history is checked at its end.
+// inBubble runs test in a synctest bubble and then checks the history.
 func inBubble(t *testing.T, o testenv.Options, test func(w *env)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := newEnv(t, o)
-		defer w.leave()
+		defer w.shutdown()
 		test(w)
 		w.finish()
 	})
@@ -89,28 +88,31 @@ func newEnv(t *testing.T, o testenv.Options) *env {
 	return w
 }
 
-// finish stops what still runs, checks, and closes the environment.
+// finish stops the workers and checks the history.
 func (w *env) finish() {
 	w.t.Helper()
 	for _, r := range w.runners {
-		r.end()
+		r.stopAndWait()
 	}
+
 	for _, c := range w.closers {
 		require.NoError(w.t, c())
 	}
+
 	if !w.skipCheck {
 		require.NoError(w.t, w.check())
 	}
 }
 
-// check holds the whole history against every promise.
+// check verifies every invariant against the history.
 func (w *env) check() error {
-	run := w.run()
+	run := w.auditInput()
 	if !w.skipAudit {
 		w.expect = run.Expect(w.expect)
 	}
 
-	w.expect.Stored, w.expect.LockDuration = w.Stored(), w.Queue.LockDuration
+	w.expect.Stored = w.Stored()
+	w.expect.LockDuration = w.Queue.LockDuration
 	for id := range run.Delivered {
 		w.expect.Stored = append(w.expect.Stored, id)
 	}
@@ -122,7 +124,7 @@ func (w *env) check() error {
 		w.expect.DocumentID = documentID
 	}
 
-	err := history.Verify(w.History, w.expect, w.seed, w.evidence)
+	err := history.Verify(w.History, w.expect, w.seed, w.historyDir)
 	if w.skipAudit {
 		return err
 	}
@@ -132,49 +134,61 @@ func (w *env) check() error {
 	if w.provider != nil {
 		_, charges = w.provider.Audit(run)
 	}
-	if wrong := slices.Concat(run.Audit(), unsent, charges); len(wrong) > 0 {
-		name, saveErr := history.Save(w.History, w.evidence)
-		err = errors.Join(err, saveErr, fmt.Errorf("seed %d: %s\nthe history is in %s", w.seed, strings.Join(wrong, "\n"), name))
+
+	if violations := slices.Concat(run.Audit(), unsent, charges); len(violations) > 0 {
+		name, saveErr := history.Save(w.History, w.historyDir)
+		err = errors.Join(err, saveErr,
+			fmt.Errorf("seed %d: %s\nthe history is in %s", w.seed, strings.Join(violations, "\n"), name))
 	}
 
 	return err
 }
 
-// run is what was sent and what became of it.
-func (w *env) run() traffic.Run {
-	r := traffic.Run{Sent: w.sent, Queue: w.Queue.Name, Events: w.History.Events(), Documents: map[string]string{}, Records: w.records, Claims: w.provider != nil, Words: words}
+// auditInput collects the sent messages and their results.
+func (w *env) auditInput() traffic.Run {
+	r := traffic.Run{
+		Sent:      w.sent,
+		Queue:     w.Queue.Name,
+		Events:    w.History.Events(),
+		Documents: map[string]string{},
+		Records:   w.records,
+		Claims:    w.provider != nil,
+		Words:     reasonCodes,
+	}
+
 	for _, d := range w.Account.Documents(w.Database, w.Container) {
 		r.Documents[d.ID] = d.Body
 	}
-	if w.next {
+
+	if w.hasDownstream {
 		r.Delivered = map[string]string{}
-		for _, d := range w.Account.Documents(w.Database, next) {
+		for _, d := range w.Account.Documents(w.Database, downstream) {
 			r.Delivered[d.ID] = d.Body
 		}
 	}
 	return r
 }
 
-// leftBehind is longer than any call of a worker that was cut off from the world goes on.
-const leftBehind = 10 * time.Minute
+// cleanupWait exceeds the longest call that a killed worker can leave running.
+const cleanupWait = 10 * time.Minute
 
-// leave ends everything, also after a failure. What a dead worker left behind still waits for
-// answers, and the bubble's clock stands still once the test has returned.
-func (w *env) leave() {
+// shutdown stops everything, even after a failure. It waits for abandoned calls to time out,
+// because the bubble's clock stops when the test returns.
+func (w *env) shutdown() {
 	for _, r := range w.runners {
 		r.stop()
 	}
 	if err := w.Env.Close(); err != nil {
 		w.t.Error(err)
 	}
-	time.Sleep(leftBehind)
+	time.Sleep(cleanupWait)
 }
 
 // documentID is the worker's own mapping from a MessageId.
 func documentID(messageID string) string { return identity.Text(messageID).DocumentID() }
 
-// words are the reasons that this project promises.
-var words = traffic.Words{
+// reasonCodes are the documented dead-letter reasons.
+var reasonCodes = traffic.Words{
 	Conflict:   "ContentConflict",
 	Unreadable: []string{"EmptyBody", "NotJSON", "BodyNotObject", "InvalidUTF8", "DuplicateName"},
 }
@@ -187,29 +201,34 @@ func (w *env) send(messages ...traffic.Message) int64 {
 		if m.Before != "" {
 			require.NoError(w.t, w.Account.Seed(w.Database, w.Container, m.Before))
 		}
+
 		seq, err := w.Broker.Send(w.Queue.Name, amqp.Message{
-			Properties: &amqp.Properties{MessageID: m.ID, Subject: &m.Type}, ApplicationProperties: amqp.Map{{Key: traffic.EntityProperty, Value: m.Entity}},
-			BodyKind: amqp.BodyData, Data: [][]byte{m.Body},
+			Properties:            &amqp.Properties{MessageID: m.ID, Subject: &m.Type},
+			ApplicationProperties: amqp.Map{{Key: traffic.EntityProperty, Value: m.Entity}},
+			BodyKind:              amqp.BodyData,
+			Data:                  [][]byte{m.Body},
 		})
 		require.NoError(w.t, err)
-		w.sent[seq], last = m, seq
+
+		w.sent[seq] = m
+		last = seq
 	}
 
 	return last
 }
 
-// order is a readable message.
+// order returns a well-formed message.
 func order(id, body string) traffic.Message {
 	return traffic.Message{ID: id, Body: []byte(body), Kind: traffic.New}
 }
 
-// waitDrained lets time pass until nothing is on the queues any more.
+// waitDrained waits until the queues are empty.
 func (w *env) waitDrained(limit time.Duration) {
 	w.t.Helper()
 	w.waitFor(limit, "the queue to be empty", func() bool {
 		left := 0
-		for _, queue := range []string{w.Queue.Name, next} {
-			if c, err := w.Broker.Counts(queue); queue != next || w.next {
+		for _, queue := range []string{w.Queue.Name, downstream} {
+			if c, err := w.Broker.Counts(queue); queue != downstream || w.hasDownstream {
 				require.NoError(w.t, err)
 				left += c.Active + c.Locked + c.Deferred + c.Scheduled
 			}
@@ -218,11 +237,11 @@ func (w *env) waitDrained(limit time.Duration) {
 	})
 }
 
-// waitFor lets time pass until a condition holds.
-func (w *env) waitFor(limit time.Duration, what string, holds func() bool) {
+// waitFor polls condition in virtual time.
+func (w *env) waitFor(limit time.Duration, what string, condition func() bool) {
 	w.t.Helper()
-	for end := time.Now().Add(limit); !holds(); time.Sleep(10 * time.Millisecond) {
-		require.True(w.t, time.Now().Before(end), "waited %v of the bubble's time for %s", limit, what)
+	for end := time.Now().Add(limit); !condition(); time.Sleep(10 * time.Millisecond) {
+		require.True(w.t, time.Now().Before(end), "timed out after %v waiting for %s", limit, what)
 	}
 }
 
@@ -234,17 +253,17 @@ func (w *env) deadLetters() []servicebus.Snapshot {
 	return messages
 }
 
-// count counts events of an operation about a key.
+// count returns the number of matching history events.
 func (w *env) count(op, key string, effect bool) int {
 	return w.History.Count(func(e history.Event) bool { return e.Op == op && e.Key == key && e.Effect == effect })
 }
 
-// A runner is a worker in the bubble that can be stopped like a process, or die like one.
+// A runner is an in-process worker that a test can stop or kill.
 type runner struct {
 	t      *testing.T
 	worker *worker.Worker
 	store  *cosmosstore.Store
-	door   *doorway
+	gate   *gateway
 	stop   context.CancelFunc
 	done   chan error
 	ended  bool
@@ -253,36 +272,46 @@ type runner struct {
 	events []worker.Event
 }
 
-// start starts a worker with the handler of the orders.
+// start starts a worker with the order handler.
 func (w *env) start(adjust ...func(*worker.Config)) *runner {
 	w.t.Helper()
 	return w.startWith(worker.HandlerFunc(shop.Order), nil, adjust...)
 }
 
-// startWith starts a worker with a handler of the test, and with a store of the test around the
-// real one.
-func (w *env) startWith(h worker.Handler, wrap func(worker.Store) worker.Store, adjust ...func(*worker.Config)) *runner {
+// startWith starts a worker with handler h. wrap, if not nil, decorates the store.
+func (w *env) startWith(
+	h worker.Handler, wrap func(worker.Store) worker.Store, adjust ...func(*worker.Config),
+) *runner {
 	w.t.Helper()
-	return w.startThrough(&doorway{env: w.Env}, h, wrap, adjust...)
+	return w.startThrough(&gateway{env: w.Env}, h, wrap, adjust...)
 }
 
-// startThrough is startWith for a worker that reaches the services through a door.
-func (w *env) startThrough(door *doorway, h worker.Handler, wrap func(worker.Store) worker.Store, adjust ...func(*worker.Config)) *runner {
+// startThrough is like startWith but connects through the given gateway.
+func (w *env) startThrough(
+	gate *gateway, h worker.Handler, wrap func(worker.Store) worker.Store, adjust ...func(*worker.Config),
+) *runner {
 	w.t.Helper()
-	r := &runner{t: w.t, door: door, done: make(chan error, 1)}
+	r := &runner{t: w.t, gate: gate, done: make(chan error, 1)}
 	ctx, cancel := context.WithCancel(context.Background())
 	r.stop = cancel
 	store, err := cosmosstore.Open(ctx, cosmosstore.Options{
-		Endpoint: "http://localhost:8081/", Key: cosmosstore.Key(w.Account.Key()), Database: w.Database, Container: w.Container,
-		Transport: skewed{r.door, w.skew}, InboxRecords: w.records,
+		Endpoint:     "http://localhost:8081/",
+		Key:          cosmosstore.Key(w.Account.Key()),
+		Database:     w.Database,
+		Container:    w.Container,
+		Transport:    skewedTransport{r.gate, w.skew},
+		InboxRecords: w.records,
 	})
 	require.NoError(w.t, err)
+
 	r.store = store
 	config := worker.Config{
-		LockDuration: w.Queue.LockDuration, MaxDeliveryCount: w.Queue.MaxDeliveryCount,
-		Observer: worker.ObserverFunc(r.observe),
+		LockDuration:     w.Queue.LockDuration,
+		MaxDeliveryCount: w.Queue.MaxDeliveryCount,
+		Observer:         worker.ObserverFunc(r.observe),
 	}
-	config.Retry.Spread = time.Second // a poison message is dead-lettered soon, unless the test is about that
+
+	config.Retry.Spread = time.Second // dead-letter poison messages quickly
 	for _, a := range adjust {
 		a(&config)
 	}
@@ -292,7 +321,7 @@ func (w *env) startThrough(door *doorway, h worker.Handler, wrap func(worker.Sto
 		used = wrap(store)
 	}
 
-	r.worker, err = worker.New(config, worker.NewBroker(r.door.serviceBus, w.Queue.Name), used, h)
+	r.worker, err = worker.New(config, worker.NewBroker(r.gate.serviceBus, w.Queue.Name), used, h)
 	require.NoError(w.t, err)
 	go func() { r.done <- r.worker.Run(ctx) }()
 	w.runners = append(w.runners, r)
@@ -318,68 +347,71 @@ func (r *runner) saw(kind worker.EventKind, filters ...func(worker.Event) bool) 
 	return n
 }
 
-// die cuts the worker off from the world, as SIGKILL does: whatever it still tries has no effect.
-// It never blocks, so that it can be called from within an emulator. The contexts end a moment
-// after the connections: at the same instant, go-amqp 1.7 may leave a send behind that waits for a
-// sender's loop which has ended, and a bubble must have no such goroutine.
-func (r *runner) die() {
-	r.door.cut()
+// kill simulates SIGKILL by cutting the worker's connections. It never blocks, so an emulator can
+// call it. Contexts are cancelled slightly later: doing both together can leak a go-amqp 1.7 send
+// goroutine, which fails the bubble.
+func (r *runner) kill() {
+	r.gate.cut()
 	time.AfterFunc(time.Millisecond, func() {
 		r.stop()
 		r.worker.Abort()
 	})
 }
 
-// end asks the worker to stop, unless it was, and waits for it.
-func (r *runner) end() {
+// stopAndWait shuts the worker down. It is idempotent.
+func (r *runner) stopAndWait() {
 	r.t.Helper()
 	if r.ended {
 		return
 	}
+
 	r.ended = true
 	r.stop()
 	require.NoError(r.t, <-r.done)
 	require.NoError(r.t, r.store.Close())
 }
 
-// doorway is a worker's only way to the emulators, until it is cut.
-type doorway struct {
+// A gateway carries all of one worker's connections so that a test can cut them.
+type gateway struct {
 	env *testenv.Env
-	// storeDown cuts the way to the store alone, while it is set.
+	// storeDown fails Cosmos DB requests only.
 	storeDown atomic.Bool
 
-	mu    sync.Mutex
-	shut  bool
-	conns []net.Conn
+	mu     sync.Mutex
+	closed bool
+	conns  []net.Conn
 }
 
-var errCut = errors.New("this worker is dead")
+var errKilled = errors.New("worker was killed")
 
-func (d *doorway) cut() {
+func (d *gateway) cut() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.shut = true
+	d.closed = true
 	for _, c := range d.conns {
 		_ = c.Close()
 	}
 }
 
-func (d *doorway) isCut() bool {
+func (d *gateway) isCut() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.shut
+	return d.closed
 }
 
-// serviceBus returns a client with a connection of its own.
-func (d *doorway) serviceBus() (*azservicebus.Client, error) {
-	return azservicebus.NewClientFromConnectionString(d.env.Broker.ConnectionString("embedded.example"), &azservicebus.ClientOptions{
-		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) { return d.dial(ctx) },
-	})
+// serviceBus returns a client with a dedicated connection.
+func (d *gateway) serviceBus() (*azservicebus.Client, error) {
+	return azservicebus.NewClientFromConnectionString(d.env.Broker.ConnectionString("embedded.example"),
+		&azservicebus.ClientOptions{
+			NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+				return d.dial(ctx)
+			},
+		})
 }
 
-func (d *doorway) dial(ctx context.Context) (net.Conn, error) {
+func (d *gateway) dial(ctx context.Context) (net.Conn, error) {
 	if d.isCut() {
-		return nil, errCut
+		return nil, errKilled
 	}
 
 	c, err := d.env.Dial(ctx)
@@ -390,26 +422,27 @@ func (d *doorway) dial(ctx context.Context) (net.Conn, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	if d.shut {
+	if d.closed {
 		_ = c.Close()
-		return nil, errCut
+		return nil, errKilled
 	}
 
 	d.conns = append(d.conns, c)
 	return c, nil
 }
 
-// Do sends a request to Cosmos DB. The answer to a worker that has died meanwhile reaches nobody.
-func (d *doorway) Do(r *http.Request) (*http.Response, error) {
+// Do sends a Cosmos DB request, and drops the response if the worker was killed meanwhile.
+func (d *gateway) Do(r *http.Request) (*http.Response, error) {
 	if d.isCut() || d.storeDown.Load() {
-		return nil, errCut
+		return nil, errKilled
 	}
+
 	resp, err := d.env.Account.Transport().Do(r)
 	if d.isCut() {
 		if err == nil {
 			_ = resp.Body.Close()
 		}
-		return nil, errCut
+		return nil, errKilled
 	}
 	return resp, err
 }

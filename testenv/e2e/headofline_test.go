@@ -14,16 +14,16 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// TestAMessageThatTheStoreAlwaysFailsOnStopsNoOther sends messages over which the store gives, for
-// ever, an answer that it would also give when it is out of order, and then good ones. The good
-// ones must get through, and the bad ones end as dead letters with the real cause.
-func TestAMessageThatTheStoreAlwaysFailsOnStopsNoOther(t *testing.T) {
+// The store fails permanently for some messages, with responses that look like an outage. Other
+// messages must still commit, and the failing ones must be dead-lettered with the real cause.
+func TestStore_PoisonMessageDoesNotBlockQueue(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
+
 	for _, tt := range []struct {
-		name   string
-		answer fault.Action
-		bad    int
+		name     string
+		response fault.Action
+		bad      int
 	}{
 		{"an internal error", fault.Reply(500, 0), 1},
 		{"service unavailable", fault.Reply(503, 0), 1},
@@ -35,12 +35,14 @@ func TestAMessageThatTheStoreAlwaysFailsOnStopsNoOther(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, testenv.Options{Adjust: func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = 14 * 24 * time.Hour }}, func(w *env) {
+
+			longTTL := func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = 14 * 24 * time.Hour }
+			inBubble(t, testenv.Options{Adjust: longTTL}, func(w *env) {
 				w.expect.Drained = false
 				w.skipAudit = true
 				for i := range tt.bad {
 					id := fmt.Sprintf("bad-%d", i)
-					w.Faults.Add(fault.On("cosmosdb.*").Key(id).Always().Before(tt.answer))
+					w.Faults.Add(fault.On("cosmosdb.*").Key(id).Always().Before(tt.response))
 					w.send(order(id, `{"x":1}`))
 				}
 
@@ -52,7 +54,7 @@ func TestAMessageThatTheStoreAlwaysFailsOnStopsNoOther(t *testing.T) {
 
 				good := 100
 				w.waitFor(time.Hour, "the good orders to be stored", func() bool { return len(w.Stored()) == good })
-				for ; len(w.deadLetters()) < tt.bad; good++ { // the work goes on, and that the store takes it is what tells
+				for ; len(w.deadLetters()) < tt.bad; good++ { // successful commits rule out an outage
 					require.Less(t, good, 1000, "the bad messages are not dead-lettered")
 					w.send(order(fmt.Sprintf("good-%d", good), `{"x":1}`))
 					time.Sleep(time.Minute)
@@ -63,9 +65,11 @@ func TestAMessageThatTheStoreAlwaysFailsOnStopsNoOther(t *testing.T) {
 						require.Equal(t, reason.NeverStorable, m.DeadLetterReason)
 						continue
 					}
-					// More of them than slots can lose a lock while they stand in line, and then
-					// the broker has the last word.
-					require.Contains(t, []string{reason.NeverStorable, reason.MaxDeliveryCountExceeded}, m.DeadLetterReason)
+
+					// Messages waiting for a slot can lose their locks, so the broker may
+					// dead-letter them first.
+					require.Contains(t, []string{reason.NeverStorable, reason.MaxDeliveryCountExceeded},
+						m.DeadLetterReason)
 				}
 			})
 		})

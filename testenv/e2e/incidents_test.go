@@ -25,19 +25,19 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-var update = flag.Bool("update", false, "write the log lines of the incidents instead of comparing with them")
+var update = flag.Bool("update", false, "rewrite the recorded incident logs")
 
-// incidentRow is a row of one of the two log tables of Container Apps. What the platform would
-// write when it ends a replica is written by the test; every other line is the worker's own.
+// incidentRow is a row of a Container Apps log table. The test simulates the system log; console
+// rows come from the worker.
 type incidentRow struct {
-	Table         string `json:",omitempty"` // ContainerAppConsoleLogs unless it says otherwise
+	Table         string `json:",omitempty"` // empty means ContainerAppConsoleLogs
 	TimeGenerated time.Time
 	Replica       string
 	Reason        string `json:",omitempty"`
 	Log           string
 }
 
-// platform runs replicas of the worker as Container Apps does, and keeps what they log.
+// platform simulates Container Apps: it runs replicas and collects their logs.
 type platform struct {
 	*env
 
@@ -46,7 +46,7 @@ type platform struct {
 	dead map[string]bool
 }
 
-func (p *platform) keep(r incidentRow) {
+func (p *platform) record(r incidentRow) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.Table == "" && p.dead[r.Replica] {
@@ -56,37 +56,45 @@ func (p *platform) keep(r incidentRow) {
 	p.rows = append(p.rows, r)
 }
 
-// lines is where one replica writes its log.
-type lines struct {
+// replicaLog is one replica's standard output.
+type replicaLog struct {
 	platform *platform
 	replica  string
 }
 
-func (l lines) Write(line []byte) (int, error) {
-	l.platform.keep(incidentRow{Replica: l.replica, Log: string(bytes.TrimSpace(line))})
+func (l replicaLog) Write(line []byte) (int, error) {
+	l.platform.record(incidentRow{Replica: l.replica, Log: string(bytes.TrimSpace(line))})
 	return len(line), nil
 }
 
-// replica starts a worker under a name.
+// replica starts a named worker.
 func (p *platform) replica(name string, h worker.Handler) *runner {
 	p.mu.Lock()
 	delete(p.dead, name)
 	p.mu.Unlock()
+
 	return p.startWith(h, nil, func(c *worker.Config) {
-		c.Logger = slog.New(slog.NewJSONHandler(lines{p, name}, nil))
-		c.Outbox = worker.OutboxConfig{Destinations: []string{"stock"}, Sender: worker.NewSender((&doorway{env: p.Env}).serviceBus)}
+		c.Logger = slog.New(slog.NewJSONHandler(replicaLog{p, name}, nil))
+		c.Outbox = worker.OutboxConfig{
+			Destinations: []string{"stock"},
+			Sender:       worker.NewSender((&gateway{env: p.Env}).serviceBus),
+		}
 	})
 }
 
-// kill ends a replica as SIGKILL does: it writes nothing any more, and the platform writes that it
-// is gone.
+// kill simulates SIGKILL: the replica stops logging and the platform logs its termination.
 func (p *platform) kill(name string, r *runner) {
 	p.mu.Lock()
 	p.dead[name] = true
 	p.mu.Unlock()
-	r.die()
-	p.keep(incidentRow{Table: "ContainerAppSystemLogs", Replica: name, Reason: "ContainerTerminated",
-		Log: "Container 'worker' was terminated with exit code '137' and reason 'ProcessExited'"})
+	r.kill()
+
+	p.record(incidentRow{
+		Table:   "ContainerAppSystemLogs",
+		Replica: name,
+		Reason:  "ContainerTerminated",
+		Log:     "Container 'worker' was terminated with exit code '137' and reason 'ProcessExited'",
+	})
 }
 
 func (p *platform) breakStore() {
@@ -98,25 +106,25 @@ func (p *platform) breakBroker() {
 	p.Broker.DropConnections()
 }
 
-// orders sends some orders whose ids begin alike, and returns them.
-func (p *platform) orders(prefix string, n int, body string) {
+// sendOrders sends n orders with a common ID prefix.
+func (p *platform) sendOrders(prefix string, n int, body string) {
 	for i := range n {
 		p.send(order(fmt.Sprint(prefix, i), body))
 	}
 }
 
-// incidents are what the alerts of infra/ are tried on. Each begins with a replica a that has been
+// incidents produce the logs for the alert tests in infra/. Each starts after replica a has been
 // ready for a minute.
 var incidents = map[string]func(p *platform, a *runner){
 	"nothing but new orders and duplicates": func(p *platform, _ *runner) {
 		for range 3 {
-			p.orders("o-", 20, `{"amount":40}`)
+			p.sendOrders("o-", 20, `{"amount":40}`)
 			time.Sleep(10 * time.Minute)
 		}
 	},
 	"store away for two minutes": func(p *platform, _ *runner) {
 		p.breakStore()
-		p.orders("o-", 20, `{"amount":40}`)
+		p.sendOrders("o-", 20, `{"amount":40}`)
 		time.Sleep(2 * time.Minute)
 		p.Faults.Clear()
 	},
@@ -127,7 +135,7 @@ var incidents = map[string]func(p *platform, a *runner){
 	},
 	"store and broker away together for 110 seconds": func(p *platform, _ *runner) {
 		p.breakStore()
-		p.orders("o-", 20, `{"amount":40}`)
+		p.sendOrders("o-", 20, `{"amount":40}`)
 		time.Sleep(5 * time.Second)
 		p.breakBroker()
 		time.Sleep(110 * time.Second)
@@ -135,7 +143,7 @@ var incidents = map[string]func(p *platform, a *runner){
 	},
 	"store and broker away together and the store for good": func(p *platform, _ *runner) {
 		p.breakStore()
-		p.orders("o-", 20, `{"amount":40}`)
+		p.sendOrders("o-", 20, `{"amount":40}`)
 		time.Sleep(5 * time.Second)
 		p.breakBroker()
 		time.Sleep(2 * time.Minute)
@@ -145,7 +153,7 @@ var incidents = map[string]func(p *platform, a *runner){
 	},
 	"killed while the store is away and started again when it is back": func(p *platform, a *runner) {
 		p.breakStore()
-		p.orders("o-", 20, `{"amount":40}`)
+		p.sendOrders("o-", 20, `{"amount":40}`)
 		time.Sleep(2 * time.Minute)
 		p.kill("a", a)
 		p.Faults.Clear()
@@ -156,33 +164,35 @@ var incidents = map[string]func(p *platform, a *runner){
 		time.Sleep(time.Minute)
 		p.breakBroker()
 		time.Sleep(2 * time.Minute)
-		a.end()
+		a.stopAndWait()
 		p.kill("b", b)
 		p.Faults.Clear()
 	},
 	"sixty messages with other content under stored ids": func(p *platform, _ *runner) {
-		p.orders("o-", 60, `{"amount":40}`)
+		p.sendOrders("o-", 60, `{"amount":40}`)
 		time.Sleep(time.Minute)
-		p.orders("o-", 60, `{"amount":41}`)
+		p.sendOrders("o-", 60, `{"amount":41}`)
 	},
 	"one message with other content": func(p *platform, _ *runner) {
-		p.orders("o-", 1, `{"amount":40}`)
+		p.sendOrders("o-", 1, `{"amount":40}`)
 		time.Sleep(time.Minute)
-		p.orders("o-", 1, `{"amount":41}`)
+		p.sendOrders("o-", 1, `{"amount":41}`)
 	},
 	"a destination is away for an hour": func(p *platform, a *runner) {
-		a.end()
+		a.stopAndWait()
 		b := p.replica("b", worker.HandlerFunc(reserving))
 		require.NoError(p.t, p.Broker.SetStatus("stock", servicebus.Disabled))
-		p.orders("o-", 8, `{"amount":40}`)
+
+		p.sendOrders("o-", 8, `{"amount":40}`)
 		time.Sleep(time.Hour)
 		require.NoError(p.t, p.Broker.SetStatus("stock", servicebus.Active))
+
 		time.Sleep(40 * time.Minute)
 		require.Len(p.t, p.sentIDs(), 16)
-		b.end()
+		b.stopAndWait()
 	},
 	"a handler that fails for a while": func(p *platform, a *runner) {
-		a.end()
+		a.stopAndWait()
 		repaired := time.Now().Add(4 * time.Minute)
 		p.replica("b", worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			if time.Now().Before(repaired) {
@@ -190,65 +200,69 @@ var incidents = map[string]func(p *platform, a *runner){
 			}
 			return shop.Order(ctx, m)
 		}))
-		p.orders("o-", 8, `{"amount":40}`)
+		p.sendOrders("o-", 8, `{"amount":40}`)
 	},
 	"no right on the store from the first start on": func(p *platform, a *runner) {
-		a.end()
+		a.stopAndWait()
 		p.Account.DenyData(0)
 		p.replica("b", worker.HandlerFunc(shop.Order))
-		p.orders("o-", 3, `{"amount":40}`)
+		p.sendOrders("o-", 3, `{"amount":40}`)
 		time.Sleep(40 * time.Minute)
 	},
 }
 
-// TestIncidentsLogWhatTheAlertsAreTriedOn records the log of each incident for the test of the
-// alert queries in infra/. Which lines appear in which incident must not change unnoticed; their
-// order and their texts may. After a change that is wanted: go test ./testenv/e2e -run Incidents
-// -update, then go test ./infra.
-func TestIncidentsLogWhatTheAlertsAreTriedOn(t *testing.T) {
-	for name, happens := range incidents {
+// The set of events in each incident must match the recording; order and text may differ. After an
+// intended change, run go test ./testenv/e2e -run Incidents -update, then go test ./infra.
+func TestIncidents_MatchRecordedLogs(t *testing.T) {
+	for name, simulate := range incidents {
 		t.Run(name, func(t *testing.T) {
 			golden := "../../infra/testdata/incidents/" + strings.ReplaceAll(name, " ", "-") + ".jsonl"
 			var rows []incidentRow
 			options := testenv.Options{}
 			if strings.HasPrefix(name, "a destination") {
-				options.Config, options.Queue = strings.NewReader(twoQueues), "orders"
+				options.Config = strings.NewReader(twoQueues)
+				options.Queue = "orders"
 			}
 
 			inBubble(t, options, func(w *env) {
-				w.skipCheck = true // the promises are tested elsewhere, with what is left on the queue
+				w.skipCheck = true // some incidents leave messages on the queue
 				p := &platform{env: w, dead: map[string]bool{}}
 				a := p.replica("a", worker.HandlerFunc(shop.Order))
 				time.Sleep(time.Minute)
-				happens(p, a)
+				simulate(p, a)
 				time.Sleep(10 * time.Minute)
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				rows = p.rows
 			})
+
 			if *update {
 				writeRows(t, golden, rows)
 			}
 
-			require.Equal(t, kindsOf(readRows(t, golden)), kindsOf(rows))
-			require.Equal(t, lastOf(readRows(t, golden)), lastOf(rows))
+			require.Equal(t, alertEvents(readRows(t, golden)), alertEvents(rows))
+			require.Equal(t, finalReadiness(readRows(t, golden)), finalReadiness(rows))
 		})
 	}
 }
 
-// kindsOf returns what each replica wrote of what the alerts ask for, without order and texts. How
-// often a message was abandoned, and how a connection was found to be lost, depends on the order of
-// events at one instant.
-func kindsOf(rows []incidentRow) []string {
-	asked := []string{"ready", "not_ready", "worker_started", "worker_stopped", "breaker_opened", "content_conflict", "message_abandoned"}
+// alertEvents returns the distinct events that alerts query, per replica. It ignores counts and
+// text, which depend on goroutine scheduling.
+func alertEvents(rows []incidentRow) []string {
+	queried := []string{
+		"ready", "not_ready", "worker_started", "worker_stopped", "breaker_opened", "content_conflict",
+		"message_abandoned",
+	}
+
 	var kinds []string
 	for _, r := range rows {
 		var line struct{ Level, Event, Reason string }
 		if json.Unmarshal([]byte(r.Log), &line) != nil {
 			line.Event = r.Reason
 		}
+
 		kind := fmt.Sprint(r.Replica, " ", line.Level, " ", line.Event, " ", line.Reason)
-		if r.Table != "" || slices.Contains(asked, line.Event) {
+		if r.Table != "" || slices.Contains(queried, line.Event) {
 			kinds = append(kinds, kind)
 		}
 	}
@@ -257,8 +271,8 @@ func kindsOf(rows []incidentRow) []string {
 	return slices.Compact(kinds)
 }
 
-// lastOf returns the last that each replica wrote of each part: whether it is ready.
-func lastOf(rows []incidentRow) map[string]string {
+// finalReadiness returns the last readiness event per replica and component.
+func finalReadiness(rows []incidentRow) map[string]string {
 	last := map[string]string{}
 	for _, r := range rows {
 		var line struct{ Event, Reason string }
@@ -283,6 +297,7 @@ func readRows(t *testing.T, path string) []incidentRow {
 	t.Helper()
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
+
 	var rows []incidentRow
 	for line := range bytes.Lines(raw) {
 		var r incidentRow

@@ -18,9 +18,10 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-const twoQueues = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[{"Name":"orders"},{"Name":"stock"}]}]}}`
+const twoQueues = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns",
+	"Queues":[{"Name":"orders"},{"Name":"stock"}]}]}}`
 
-// reserving stores an order and reserves stock for it, twice.
+// reserving stores an order and sends two stock reservations.
 func reserving(_ context.Context, m worker.Message) (worker.Effects, error) {
 	return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(
 		worker.Outgoing{Name: "reserve-1", To: "stock", Body: []byte(`{"line":1}`)},
@@ -28,32 +29,33 @@ func reserving(_ context.Context, m worker.Message) (worker.Effects, error) {
 	), nil
 }
 
-// outboxEnv is an environment with a queue stock behind the queue orders.
-func outboxEnv(t *testing.T, records bool, life time.Duration, test func(w *env)) {
+// outboxEnv runs test with a source queue, orders, and a destination queue, stock.
+func outboxEnv(t *testing.T, records bool, ttl time.Duration, test func(w *env)) {
 	t.Helper()
 	short := func(q *servicebus.Queue) {
 		if q.Name == "orders" {
-			q.DefaultMessageTimeToLive = life
+			q.DefaultMessageTimeToLive = ttl
 		}
 	}
+
 	inBubble(t, testenv.Options{Config: strings.NewReader(twoQueues), Queue: "orders", Adjust: short}, func(w *env) {
-		w.skipCheck, w.records = true, records // the promises of an outbox are checked by the test
+		w.records = records
+		w.skipCheck = true // see requireDelivered
 		test(w)
 	})
 }
 
-// sender starts a worker that reserves stock.
-func (w *env) reserver(adjust ...func(*worker.Config)) *runner {
+// startReserver starts a worker that reserves stock.
+func (w *env) startReserver(adjust ...func(*worker.Config)) *runner {
 	w.t.Helper()
-	door := &doorway{env: w.Env}
-	return w.startThrough(door, worker.HandlerFunc(reserving), nil, append(adjust, func(c *worker.Config) {
-		c.Outbox = worker.OutboxConfig{Destinations: []string{"stock"}, Sender: worker.NewSender(door.serviceBus)}
+	gate := &gateway{env: w.Env}
+	return w.startThrough(gate, worker.HandlerFunc(reserving), nil, append(adjust, func(c *worker.Config) {
+		c.Outbox = worker.OutboxConfig{Destinations: []string{"stock"}, Sender: worker.NewSender(gate.serviceBus)}
 	})...)
 }
 
-// downstream starts a worker of another program, which stores what it is asked to reserve in the
-// same container.
-func (w *env) downstream() *runner {
+// startStockConsumer starts a consumer that stores reservations in the same container.
+func (w *env) startStockConsumer() *runner {
 	w.t.Helper()
 	queue := w.Queue.Name
 	w.Queue.Name = "stock"
@@ -63,10 +65,10 @@ func (w *env) downstream() *runner {
 	}), nil, func(c *worker.Config) { c.Admission.Consumer = "stock" })
 }
 
-// settleDown lets everything end, and checks the promises of the outbox for orders with these ids.
-func (w *env) settleDown(ids ...string) {
+// requireDelivered drains the outboxes and asserts that each order's reservations were stored once.
+func (w *env) requireDelivered(ids ...string) {
 	w.t.Helper()
-	down := w.downstream()
+	down := w.startStockConsumer()
 	w.waitFor(10*time.Minute, "everything to arrive", func() bool {
 		c, err := w.Broker.Counts("stock")
 		require.NoError(w.t, err)
@@ -74,15 +76,18 @@ func (w *env) settleDown(ids ...string) {
 	})
 
 	w.waitFor(time.Hour, "everything to be recorded as sent", func() bool { return len(w.stored("outbox")) == 0 })
-	time.Sleep(10 * time.Minute) // what would be sent once more is
-	down.end()
+	time.Sleep(10 * time.Minute) // allow time for any resend
+	down.stopAndWait()
+
 	require.Empty(w.t, w.deadLetters())
 	require.Len(w.t, w.stored("order"), len(ids), "orders")
 	require.Len(w.t, w.stored("reservation"), 2*len(ids), "reservations")
 	require.Empty(w.t, w.stored("outbox"), "everything was sent")
+
 	dead, err := w.Broker.Messages("stock/$DeadLetterQueue")
 	require.NoError(w.t, err)
 	require.Empty(w.t, dead, "copies have the same content")
+
 	for _, id := range ids {
 		require.Contains(w.t, w.sentIDs(), id+"~part.reserve-1")
 		require.Contains(w.t, w.sentIDs(), id+"~part.reserve-2")
@@ -111,8 +116,9 @@ func (w *env) sentIDs() []string {
 	return ids
 }
 
-func TestAWorkerWithAnOutboxDiesAtEveryStep(t *testing.T) {
+func TestOutbox_CrashAtEveryStep(t *testing.T) {
 	simulation.Long(t)
+
 	steps := []struct {
 		name string
 		rule func() *fault.Rule
@@ -120,46 +126,47 @@ func TestAWorkerWithAnOutboxDiesAtEveryStep(t *testing.T) {
 		{"the lock", func() *fault.Rule { return fault.On(history.Lock).Key("1") }},
 		{"the commit", func() *fault.Rule { return fault.On(history.ExecuteBatch).Key("1") }},
 		{"the send", func() *fault.Rule { return fault.On(history.Send).Entity("stock") }},
-		{"the record that it was sent", func() *fault.Rule { return fault.On(history.DeleteDocument).Key("1~part.outbox") }},
+		{"the outbox delete", func() *fault.Rule { return fault.On(history.DeleteDocument).Key("1~part.outbox") }},
 		{"the completion", func() *fault.Rule { return fault.On(history.Complete).Key("1") }},
 	}
 
 	for _, records := range []bool{false, true} {
 		for _, step := range steps {
 			for _, after := range []bool{false, true} {
-				for _, life := range []time.Duration{time.Hour, 30 * time.Second} {
-					name := fmt.Sprintf("%s, after its effect %t, records %t, incoming lives %v", step.name, after, records, life)
+				for _, ttl := range []time.Duration{time.Hour, 30 * time.Second} {
+					name := fmt.Sprintf("%s, after %t, records %t, message TTL %v", step.name, after, records, ttl)
 					t.Run(name, func(t *testing.T) {
-						outboxEnv(t, records, life, func(w *env) {
-							doomed := w.reserver()
-							w.waitFor(time.Minute, "ready", func() bool { return doomed.worker.Health().Ready })
-							kill := fault.Call(doomed.die)
+						outboxEnv(t, records, ttl, func(w *env) {
+							victim := w.startReserver()
+							w.waitFor(time.Minute, "ready", func() bool { return victim.worker.Health().Ready })
+							kill := fault.Call(victim.kill)
 							rule := step.rule()
 							if records && step.name == "the commit" {
 								rule = fault.On(history.ExecuteBatch).Key("1~part.inbox-record")
 							}
+
 							if after {
 								w.Faults.Add(rule.After(kill))
 							} else {
-								w.Faults.Add(rule.Before(lost(kill)))
+								w.Faults.Add(rule.Before(dropRequest(kill)))
 							}
 
 							w.send(order("1", `{"amount":40}`))
-							w.waitFor(time.Minute, "the worker to die", doomed.door.isCut)
+							w.waitFor(time.Minute, "the worker to die", victim.gate.isCut)
 							w.Faults.Clear()
-							if life < time.Minute {
-								time.Sleep(5 * time.Minute) // the incoming message is gone
+							if ttl < time.Minute {
+								time.Sleep(5 * time.Minute) // the incoming message expires
 								w.waitDrained(time.Minute)
 							}
 
-							w.reserver()
+							w.startReserver()
 							w.waitDrained(5 * time.Minute)
-							if life < time.Minute && len(w.stored("order")) == 0 {
-								require.Empty(w.t, w.sentIDs(), "nothing is sent for what was not committed")
+							if ttl < time.Minute && len(w.stored("order")) == 0 {
+								require.Empty(w.t, w.sentIDs(), "nothing is sent without a commit")
 								return
 							}
 
-							w.settleDown("1")
+							w.requireDelivered("1")
 						})
 					})
 				}
@@ -168,53 +175,56 @@ func TestAWorkerWithAnOutboxDiesAtEveryStep(t *testing.T) {
 	}
 }
 
-func TestAnswersThatGetLostMakeAnOutboxSendNoLess(t *testing.T) {
+func TestOutbox_SurvivesLostResponses(t *testing.T) {
 	for name, rule := range map[string]*fault.Rule{
-		"of the commit":         fault.On(history.ExecuteBatch).Key("1"),
-		"of the send":           fault.On(history.Send).Entity("stock"),
-		"of what records it":    fault.On(history.DeleteDocument).Key("1~part.outbox"),
-		"of every send a while": fault.On(history.Send).Entity("stock").Times(20),
+		"commit":        fault.On(history.ExecuteBatch).Key("1"),
+		"send":          fault.On(history.Send).Entity("stock"),
+		"outbox delete": fault.On(history.DeleteDocument).Key("1~part.outbox"),
+		"twenty sends":  fault.On(history.Send).Entity("stock").Times(20),
 	} {
 		t.Run(name, func(t *testing.T) {
 			outboxEnv(t, false, time.Hour, func(w *env) {
 				w.Faults.Add(rule.After(fault.DropReply()))
-				w.reserver()
+				w.startReserver()
 				w.send(order("1", `{"amount":40}`))
 				w.waitDrained(5 * time.Minute)
-				w.settleDown("1")
+				w.requireDelivered("1")
 			})
 		})
 	}
 }
 
-func TestFiftyCopiesAndTwoWorkersSendWhatOneSends(t *testing.T) {
+func TestOutbox_DuplicatesSendSameMessages(t *testing.T) {
 	outboxEnv(t, true, time.Hour, func(w *env) {
-		w.reserver()
-		w.reserver()
+		w.startReserver()
+		w.startReserver()
 		for range 50 {
 			w.send(order("1", `{"amount":40}`))
 		}
+
 		w.waitDrained(5 * time.Minute)
 		ids := w.sentIDs()
 		slices.Sort(ids)
 		require.Len(w.t, slices.Compact(ids), 2)
-		w.settleDown("1")
+		w.requireDelivered("1")
 	})
 }
 
-func TestAnOutboxTakesThreeRoundTripsInARow(t *testing.T) {
+func TestOutbox_ThreeSequentialRoundTrips(t *testing.T) {
 	outboxEnv(t, false, time.Hour, func(w *env) {
-		r := w.reserver()
+		r := w.startReserver()
 		w.send(order("first", `{"amount":40}`))
 		w.waitDrained(time.Minute)
 		from := len(w.History.Events())
 		w.send(order("1", `{"amount":40}`))
 		w.waitDrained(time.Minute)
 		time.Sleep(time.Second)
+
 		var ops []string
 		for _, e := range w.History.Events()[from:] {
 			switch e.Op {
-			case history.ExecuteBatch, history.CreateDocument, history.ReadDocument, history.Complete, history.DeleteDocument:
+			case history.ExecuteBatch, history.CreateDocument, history.ReadDocument,
+				history.Complete, history.DeleteDocument:
 				ops = append(ops, e.Op)
 			case history.Send:
 				if e.Entity == "stock" {
@@ -223,8 +233,11 @@ func TestAnOutboxTakesThreeRoundTripsInARow(t *testing.T) {
 			}
 		}
 
-		require.Contains(t, []string{"[cosmosdb.batch servicebus.send cosmosdb.delete servicebus.complete]", "[cosmosdb.batch servicebus.send servicebus.complete cosmosdb.delete]"},
-			fmt.Sprint(slices.Compact(ops)), "one batch of messages is one send, and the last two are made at once")
-		r.end()
+		require.Contains(t, []string{
+			"[cosmosdb.batch servicebus.send cosmosdb.delete servicebus.complete]",
+			"[cosmosdb.batch servicebus.send servicebus.complete cosmosdb.delete]",
+		},
+			fmt.Sprint(slices.Compact(ops)), "messages are sent in one batch; delete and complete run concurrently")
+		r.stopAndWait()
 	})
 }

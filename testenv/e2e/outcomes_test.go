@@ -20,11 +20,10 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// The tests of this file are the rows of the settlement table: what a message came to, and how it
-// is settled.
+// These tests cover the settlement table in docs/guarantees.md.
 
-func TestWhatIsKnownToBeCommittedIsCompleted(t *testing.T) {
-	const body, lined = `{"amount":40}`, `{"amount":40,"lines":[{"sku":"a"},{"sku":"b"}]}`
+func TestSettlement_CompletesCommittedMessages(t *testing.T) {
+	const body, withLines = `{"amount":40}`, `{"amount":40,"lines":[{"sku":"a"},{"sku":"b"}]}`
 	tests := []struct {
 		name   string
 		faults []*fault.Rule
@@ -32,18 +31,51 @@ func TestWhatIsKnownToBeCommittedIsCompleted(t *testing.T) {
 		want   map[worker.EventKind]int
 		stored int
 	}{
-		{name: "created", send: []traffic.Message{order("1", body)}, want: map[worker.EventKind]int{worker.EventCreated: 1}, stored: 1},
-		{name: "created with its lines", send: []traffic.Message{order("1", lined)}, want: map[worker.EventKind]int{worker.EventCreated: 1}, stored: 3},
-		{name: "its own write, of which the answer was lost", send: []traffic.Message{order("1", body)}, stored: 1,
-			faults: []*fault.Rule{fault.On(history.CreateDocument).Key("1").After(fault.DropReply())}, want: map[worker.EventKind]int{worker.EventOwn: 1}},
-		{name: "its own write, answered with an error after the effect", send: []traffic.Message{order("1", body)}, stored: 1,
-			faults: []*fault.Rule{fault.On(history.CreateDocument).Key("1").After(fault.Reply(503, 0))}, want: map[worker.EventKind]int{worker.EventOwn: 1}},
-		{name: "its own batch, of which the answer was lost", send: []traffic.Message{order("1", lined)}, stored: 3,
-			faults: []*fault.Rule{fault.On(history.ExecuteBatch).After(fault.DropReply())}, want: map[worker.EventKind]int{worker.EventOwn: 1}},
-		{name: "a duplicate, written in another way", send: []traffic.Message{order("1", body), order("1", "{ \"amount\" : 4e1 }\n")}, stored: 1,
-			want: map[worker.EventKind]int{worker.EventCreated: 1, worker.EventDuplicate: 1}},
-		{name: "a duplicate with lines", send: []traffic.Message{order("1", lined), order("1", lined)}, stored: 3,
-			want: map[worker.EventKind]int{worker.EventCreated: 1, worker.EventDuplicate: 1}},
+		{
+			name:   "created",
+			send:   []traffic.Message{order("1", body)},
+			want:   map[worker.EventKind]int{worker.EventCreated: 1},
+			stored: 1,
+		},
+		{
+			name:   "created with its lines",
+			send:   []traffic.Message{order("1", withLines)},
+			want:   map[worker.EventKind]int{worker.EventCreated: 1},
+			stored: 3,
+		},
+		{
+			name:   "own write, response lost",
+			send:   []traffic.Message{order("1", body)},
+			stored: 1,
+			faults: []*fault.Rule{fault.On(history.CreateDocument).Key("1").After(fault.DropReply())},
+			want:   map[worker.EventKind]int{worker.EventOwn: 1},
+		},
+		{
+			name:   "own write, error after commit",
+			send:   []traffic.Message{order("1", body)},
+			stored: 1,
+			faults: []*fault.Rule{fault.On(history.CreateDocument).Key("1").After(fault.Reply(503, 0))},
+			want:   map[worker.EventKind]int{worker.EventOwn: 1},
+		},
+		{
+			name:   "own batch, response lost",
+			send:   []traffic.Message{order("1", withLines)},
+			stored: 3,
+			faults: []*fault.Rule{fault.On(history.ExecuteBatch).After(fault.DropReply())},
+			want:   map[worker.EventKind]int{worker.EventOwn: 1},
+		},
+		{
+			name:   "a reformatted duplicate",
+			send:   []traffic.Message{order("1", body), order("1", "{ \"amount\" : 4e1 }\n")},
+			stored: 1,
+			want:   map[worker.EventKind]int{worker.EventCreated: 1, worker.EventDuplicate: 1},
+		},
+		{
+			name:   "a duplicate with lines",
+			send:   []traffic.Message{order("1", withLines), order("1", withLines)},
+			stored: 3,
+			want:   map[worker.EventKind]int{worker.EventCreated: 1, worker.EventDuplicate: 1},
+		},
 	}
 
 	for _, tt := range tests {
@@ -52,10 +84,12 @@ func TestWhatIsKnownToBeCommittedIsCompleted(t *testing.T) {
 				r := w.start()
 				w.send(tt.send...)
 				w.waitDrained(time.Minute)
-				r.end()
+				r.stopAndWait()
+
 				for kind, n := range tt.want {
 					require.Equal(t, n, r.saw(kind), kind)
 				}
+
 				require.Len(t, w.Stored(), tt.stored)
 				require.Empty(t, w.deadLetters())
 			})
@@ -63,12 +97,13 @@ func TestWhatIsKnownToBeCommittedIsCompleted(t *testing.T) {
 	}
 }
 
-func TestOfTwoContentsUnderOneIDTheFirstStaysAndTheSecondIsPutAside(t *testing.T) {
+func TestSettlement_DeadLettersContentConflict(t *testing.T) {
 	inBubble(t, testenv.Options{}, func(w *env) {
 		reader := metric.NewManualReader()
 		r := w.start(func(c *worker.Config) { c.MeterProvider = metric.NewMeterProvider(metric.WithReader(reader)) })
 		w.send(order("1042", `{"orderId":"1042","amount":40,"note":"x"}`))
 		w.waitDrained(time.Minute)
+
 		before, ok := w.Account.Document("orders", "orders", "1042")
 		require.True(t, ok)
 		second := w.send(order("1042", `{"orderId":"1042","amount":400,"note":"x"}`))
@@ -76,30 +111,39 @@ func TestOfTwoContentsUnderOneIDTheFirstStaysAndTheSecondIsPutAside(t *testing.T
 
 		after, ok := w.Account.Document("orders", "orders", "1042")
 		require.True(t, ok)
-		require.Equal(t, before, after, "what is stored is untouched, its ETag too")
+		require.Equal(t, before, after, "the stored document and its ETag are unchanged")
+
 		dead := w.deadLetters()
 		require.Len(t, dead, 1)
 		require.Equal(t, second, dead[0].Sequence)
 		require.Equal(t, "ContentConflict", dead[0].DeadLetterReason)
-		stored, arrived := property(t, dead[0], worker.PropertyStoredHash), property(t, dead[0], worker.PropertyArrivedHash)
+
+		stored := property(t, dead[0], worker.PropertyStoredHash)
+		arrived := property(t, dead[0], worker.PropertyArrivedHash)
 		require.NotEqual(t, stored, arrived)
 		require.Contains(t, before.Body, stored, "the stored hash is the one in the document")
 		require.Contains(t, dead[0].DeadLetterErrorDescription, stored)
 		require.Contains(t, dead[0].DeadLetterErrorDescription, arrived)
 		require.Equal(t, "/amount", property(t, dead[0], worker.PropertyPaths))
-		require.NotContains(t, dead[0].DeadLetterErrorDescription, "400", "no value of the body is repeated")
+		require.NotContains(t, dead[0].DeadLetterErrorDescription, "400", "body values must not leak")
 		require.Equal(t, int64(1), counter(t, reader, "orderworker.content_conflicts"))
 		require.Equal(t, 1, r.saw(worker.EventConflict))
 	})
 }
 
-func TestWhatCanNeverSucceedIsDeadLetteredAtOnceWithItsReason(t *testing.T) {
+func TestSettlement_DeadLettersPermanentFailures(t *testing.T) {
 	reject := worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
-		return worker.Effects{}, worker.Reject("CustomerUnknown", errors.New("the customer of this order does not exist"))
+		return worker.Effects{}, worker.Reject("CustomerUnknown",
+			errors.New("the customer of this order does not exist"))
 	})
+
 	grow := worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
-		return worker.Create(worker.Document{Type: "order", Content: []byte(`{"text":"` + strings.Repeat("x", 1_700_000) + `"}`)}), nil
+		return worker.Create(worker.Document{
+			Type:    "order",
+			Content: []byte(`{"text":"` + strings.Repeat("x", 1_700_000) + `"}`),
+		}), nil
 	})
+
 	tests := []struct {
 		name    string
 		handler worker.Handler
@@ -108,12 +152,21 @@ func TestWhatCanNeverSucceedIsDeadLetteredAtOnceWithItsReason(t *testing.T) {
 		reason  string
 	}{
 		{name: "an unreadable body", body: `{"amount":`, reason: "NotJSON"},
-		{name: "a body that is no object", body: `[1]`, reason: "BodyNotObject"},
+		{name: "a non-object body", body: `[1]`, reason: "BodyNotObject"},
 		{name: "no body", body: ``, reason: "EmptyBody"},
 		{name: "a handler that rejects", body: `{}`, handler: reject, reason: "CustomerUnknown"},
-		{name: "a document that the store finds too large", body: `{}`, handler: grow, reason: "TooLarge",
-			faults: []*fault.Rule{fault.On(history.CreateDocument).Key("1").Always().Before(fault.Reply(413, 0))}},
-		{name: "more lines than a transaction holds", body: `{"lines":[` + strings.Repeat(`{"sku":"a"},`, 100) + `{"sku":"a"}]}`, reason: "TooLarge"},
+		{
+			name:    "an oversized document",
+			body:    `{}`,
+			handler: grow,
+			reason:  "TooLarge",
+			faults:  []*fault.Rule{fault.On(history.CreateDocument).Key("1").Always().Before(fault.Reply(413, 0))},
+		},
+		{
+			name:   "more lines than a transaction holds",
+			body:   `{"lines":[` + strings.Repeat(`{"sku":"a"},`, 100) + `{"sku":"a"}]}`,
+			reason: "TooLarge",
+		},
 	}
 
 	for _, tt := range tests {
@@ -129,6 +182,7 @@ func TestWhatCanNeverSucceedIsDeadLetteredAtOnceWithItsReason(t *testing.T) {
 				w.startWith(h, nil)
 				w.send(order("1", tt.body))
 				w.waitDrained(time.Minute)
+
 				dead := w.deadLetters()
 				require.Len(t, dead, 1)
 				require.Equal(t, tt.reason, dead[0].DeadLetterReason)
@@ -140,11 +194,15 @@ func TestWhatCanNeverSucceedIsDeadLetteredAtOnceWithItsReason(t *testing.T) {
 	}
 }
 
-func TestAMessageThatKeepsFailingForItsOwnCauseIsDeadLetteredWithThatCause(t *testing.T) {
+func TestSettlement_LastDeliveryReportsCause(t *testing.T) {
 	fail := worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
 		return worker.Effects{}, errors.New("the price list has no such product")
 	})
-	boom := worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) { panic("nil price list") })
+
+	boom := worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
+		panic("nil price list")
+	})
+
 	for name, tt := range map[string]struct {
 		handler worker.Handler
 		reason  string
@@ -156,6 +214,7 @@ func TestAMessageThatKeepsFailingForItsOwnCauseIsDeadLetteredWithThatCause(t *te
 				w.startWith(tt.handler, nil)
 				w.send(order("1", `{}`))
 				w.waitDrained(10 * time.Minute)
+
 				dead := w.deadLetters()
 				require.Len(t, dead, 1)
 				require.Equal(t, tt.reason, dead[0].DeadLetterReason, "the real cause, not MaxDeliveryCountExceeded")
@@ -166,7 +225,7 @@ func TestAMessageThatKeepsFailingForItsOwnCauseIsDeadLetteredWithThatCause(t *te
 	}
 }
 
-func TestAnOutageOfTheStoreDeadLettersNothing(t *testing.T) {
+func TestSettlement_StoreOutageDeadLettersNothing(t *testing.T) {
 	const outage, messages = 30 * time.Minute, 200
 	inBubble(t, testenv.Options{}, func(w *env) {
 		w.Faults.Add(fault.On("cosmosdb.*").Always().Before(fault.Reply(503, 0)))
@@ -183,15 +242,19 @@ func TestAnOutageOfTheStoreDeadLettersNothing(t *testing.T) {
 		time.Sleep(outage)
 		require.False(t, a.worker.Health().Ready)
 		require.False(t, b.worker.Health().Ready)
+
 		w.Faults.Clear()
 		w.waitDrained(10 * time.Minute)
 		require.Empty(t, w.deadLetters())
-		require.LessOrEqual(t, mostDeliveries(w.History), 3)
-		w.waitFor(time.Minute, "both workers to be ready", func() bool { return a.worker.Health().Ready && b.worker.Health().Ready })
+		require.LessOrEqual(t, maxDeliveries(w.History), 3)
+
+		w.waitFor(time.Minute, "both workers to be ready", func() bool {
+			return a.worker.Health().Ready && b.worker.Health().Ready
+		})
 	})
 }
 
-func TestWhenNothingCanBeStoredNothingIsSettledAndNobodyRestartsTheWorker(t *testing.T) {
+func TestSettlement_WaitsForStorePermission(t *testing.T) {
 	inBubble(t, testenv.Options{}, func(w *env) {
 		w.expect.Reasons = []string{}
 		w.Account.DenyData(0)
@@ -204,17 +267,17 @@ func TestWhenNothingCanBeStoredNothingIsSettledAndNobodyRestartsTheWorker(t *tes
 		require.False(t, r.worker.Health().Ready)
 		require.Empty(t, w.Stored())
 		require.Empty(t, w.deadLetters())
-		require.LessOrEqual(t, mostDeliveries(w.History), 3)
-		w.Account.AllowData() // the role has arrived
+		require.LessOrEqual(t, maxDeliveries(w.History), 3)
+
+		w.Account.AllowData() // the role assignment propagates
 		w.waitDrained(10 * time.Minute)
 		require.Len(t, w.Stored(), 3)
 		w.waitFor(time.Minute, "the worker to be ready", func() bool { return r.worker.Health().Ready })
 	})
 }
 
-// TestAnAnswerWithoutSenseIsNotAMissingLine holds what a seed once found: the answer to a batch was
-// lost, and so was the sense of an answer about one of its lines.
-func TestAnAnswerWithoutSenseIsNotAMissingLine(t *testing.T) {
+// Both the batch response and the read of one order line are corrupted.
+func TestSettlement_GarbledReadIsNotMissingDocument(t *testing.T) {
 	garble := fault.Action{Kind: fault.Garble}
 	inBubble(t, testenv.Options{Faults: fault.Script(
 		fault.On(history.ExecuteBatch).After(garble),
@@ -228,12 +291,16 @@ func TestAnAnswerWithoutSenseIsNotAMissingLine(t *testing.T) {
 	})
 }
 
-func TestAMissingContainerIsWaitedFor(t *testing.T) {
+func TestSettlement_WaitsForMissingContainer(t *testing.T) {
 	inBubble(t, testenv.Options{}, func(w *env) {
-		w.Faults.Add(fault.On(history.ReadContainer).Always().Before(fault.Reply(404, 1003)), fault.On(history.CreateDocument).Always().Before(fault.Reply(404, 1003)), fault.On(history.ReadDocument).Always().Before(fault.Reply(404, 1003)))
+		w.Faults.Add(fault.On(history.ReadContainer).Always().Before(fault.Reply(404, 1003)),
+			fault.On(history.CreateDocument).Always().Before(fault.Reply(404, 1003)),
+			fault.On(history.ReadDocument).Always().Before(fault.Reply(404, 1003)))
+
 		r := w.start()
 		w.send(order("1", `{"amount":40}`))
 		time.Sleep(5 * time.Minute)
+
 		require.False(t, r.worker.Health().Ready)
 		require.Empty(t, w.deadLetters())
 		w.Faults.Clear()
@@ -242,8 +309,8 @@ func TestAMissingContainerIsWaitedFor(t *testing.T) {
 	})
 }
 
-// mostDeliveries is the number of deliveries of the message that was delivered most often.
-func mostDeliveries(l *history.Log) int {
+// maxDeliveries returns the highest delivery count of any message.
+func maxDeliveries(l *history.Log) int {
 	most := 0
 	for _, e := range l.Events() {
 		if e.Op == history.Lock && e.Effect {
@@ -267,6 +334,7 @@ func counter(t *testing.T, reader *metric.ManualReader, name string) int64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
 	require.NoError(t, reader.Collect(context.Background(), &all))
+
 	total := int64(0)
 	for _, scope := range all.ScopeMetrics {
 		for _, m := range scope.Metrics {

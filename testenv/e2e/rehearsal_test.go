@@ -21,11 +21,9 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// TestTheContainerWorksWithTheEnvironmentOfTheTemplate starts the program as the image does, with
-// the variables that the template gives its container and nothing else. Only the names of hosts,
-// and the identity that a machine without Azure cannot have, are replaced by those of the embedded
-// environment.
-func TestTheContainerWorksWithTheEnvironmentOfTheTemplate(t *testing.T) {
+// Starts the program as the image does, with only the template's variables. Endpoints and
+// credentials are replaced with the emulators'.
+func TestContainer_RunsWithTemplateEnvironment(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
 	env, err := testenv.New(testenv.Options{})
@@ -34,15 +32,18 @@ func TestTheContainerWorksWithTheEnvironmentOfTheTemplate(t *testing.T) {
 	_, err = env.Serve(t.Context(), testenv.Addresses{})
 	require.NoError(t, err)
 
-	p := startContainer(t, buildAsTheImageDoes(t), environment(t, env))
+	p := startContainer(t, buildImageBinary(t), environment(t, env))
 	p.waitFor("worker is ready")
 	require.Equal(t, http.StatusOK, p.get("/readyz"))
 	require.Equal(t, http.StatusOK, p.get("/livez"))
 
 	sequence, err := env.Broker.Send(env.Queue.Name, amqp.Message{
-		Properties: &amqp.Properties{MessageID: "1042"}, BodyKind: amqp.BodyData, Data: [][]byte{[]byte(`{"orderId":"1042"}`)},
+		Properties: &amqp.Properties{MessageID: "1042"},
+		BodyKind:   amqp.BodyData,
+		Data:       [][]byte{[]byte(`{"orderId":"1042"}`)},
 	})
 	require.NoError(t, err)
+
 	p.waitUntil(func() bool {
 		return env.History.Count(func(e history.Event) bool {
 			return e.Op == history.Complete && e.Sequence == sequence && e.Effect
@@ -55,14 +56,15 @@ func TestTheContainerWorksWithTheEnvironmentOfTheTemplate(t *testing.T) {
 
 	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	p.waitFor("worker stopped")
-	require.NoError(t, p.cmd.Wait(), "a stop that was asked for is exit code 0")
+	require.NoError(t, p.cmd.Wait(), "graceful shutdown must exit 0")
 }
 
-// environment is that of the template with the hosts replaced.
+// environment returns the template's variables, pointed at the emulators.
 func environment(t *testing.T, env *testenv.Env) []string {
 	t.Helper()
 	variables := templateEnvironment(t)
 	require.Equal(t, ":8080", variables["WORKER_HEALTH_ADDRESS"])
+
 	variables["WORKER_HEALTH_ADDRESS"] = "127.0.0.1:0"
 	delete(variables, "SERVICEBUS_NAMESPACE_FQDN")
 	for _, s := range env.Settings() {
@@ -77,12 +79,12 @@ func environment(t *testing.T, env *testenv.Env) []string {
 	return environ
 }
 
-// templateEnvironment returns the variables that worker.bicep gives to its container by default, as
-// its committed snapshot says. Names of hosts and ids are those of the snapshot's parameters.
+// templateEnvironment returns the container's default variables from the worker.bicep snapshot.
 func templateEnvironment(t *testing.T) map[string]string {
 	t.Helper()
 	raw, err := os.ReadFile("../../infra/snapshots/worker.snapshot.json")
 	require.NoError(t, err)
+
 	var content struct {
 		Resources []struct {
 			Type       string
@@ -112,18 +114,19 @@ func templateEnvironment(t *testing.T) map[string]string {
 	return variables
 }
 
-// buildAsTheImageDoes builds the program with the flags of the Dockerfile.
-func buildAsTheImageDoes(t *testing.T) string {
+// buildImageBinary builds the program with the flags of the Dockerfile.
+func buildImageBinary(t *testing.T) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "orderworker")
-	c := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.version=rehearsal", "-o", program, "../../cmd/orderworker")
+	c := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.version=rehearsal",
+		"-o", program, "../../cmd/orderworker")
 	c.Env = append(c.Environ(), "CGO_ENABLED=0")
 	out, err := c.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return program
 }
 
-// container is the program as a process, with the lines that it logs.
+// container is a running program and its log.
 type container struct {
 	t       *testing.T
 	cmd     *exec.Cmd
@@ -139,6 +142,7 @@ func startContainer(t *testing.T, program string, environ []string) *container {
 	c.cmd.Env = environ
 	out, err := c.cmd.StdoutPipe()
 	require.NoError(t, err)
+
 	c.cmd.Stderr = testWriter{t}
 	require.NoError(t, c.cmd.Start())
 	go func() {
@@ -155,7 +159,7 @@ func startContainer(t *testing.T, program string, environ []string) *container {
 	return c
 }
 
-// waitFor reads lines until one has this message, and fails when the program ends before.
+// waitFor returns the next log line with this message. It fails if the program exits first.
 func (c *container) waitFor(message string) map[string]any {
 	c.t.Helper()
 	for line := range c.lines {
@@ -163,15 +167,15 @@ func (c *container) waitFor(message string) map[string]any {
 			return line
 		}
 	}
+
 	require.Fail(c.t, "the program ended", "waited for %q", message)
 	return nil
 }
 
-// waitUntil asks for a condition with every answer of the health endpoint, which paces it, until it
-// holds.
-func (c *container) waitUntil(holds func() bool) {
+// waitUntil polls condition, checking liveness between polls.
+func (c *container) waitUntil(condition func() bool) {
 	c.t.Helper()
-	for !holds() {
+	for !condition() {
 		require.Equal(c.t, http.StatusOK, c.get("/livez"))
 	}
 }
@@ -186,7 +190,7 @@ func (c *container) get(path string) int {
 	return resp.StatusCode
 }
 
-// testWriter shows what the program says on standard error.
+// testWriter forwards standard error to the test log.
 type testWriter struct{ t *testing.T }
 
 func (w testWriter) Write(p []byte) (int, error) {

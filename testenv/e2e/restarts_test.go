@@ -12,27 +12,28 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// TestRestartsWhileWritesHangDeadLetterNothing restarts the worker as often as a message may be
-// delivered, while reads are answered and creates are not. A process that has committed nothing
-// asks with a write before it receives.
-func TestRestartsWhileWritesHangDeadLetterNothing(t *testing.T) {
+// Reads succeed but creates hang, and the worker restarts up to MaxDeliveryCount times. The write
+// probe at startup keeps the restarts from exhausting deliveries.
+func TestRestart_HangingWritesDeadLetterNothing(t *testing.T) {
 	t.Parallel()
+
 	const messages = 10
 	for _, tt := range []struct {
-		name     string
-		restarts int
-		probed   bool // the create that the store is asked with hangs as well
+		name       string
+		restarts   int
+		probeHangs bool
 	}{
 		{"every create hangs", 10, true},
-		{"the creates of orders hang, and what is asked is answered", 9, false}, // the tenth delivery is the last
+		{"only order creates hang", 9, false}, // the tenth delivery is the last
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
+
 			inBubble(t, testenv.Options{}, func(w *env) {
 				w.skipAudit = true
 				for i := range messages {
 					rule := fault.On(history.CreateDocument).Always().Before(fault.Wait(time.Hour))
-					if !tt.probed {
+					if !tt.probeHangs {
 						rule = rule.Key(fmt.Sprintf("order-%d", i))
 					}
 					w.Faults.Add(rule)
@@ -42,15 +43,15 @@ func TestRestartsWhileWritesHangDeadLetterNothing(t *testing.T) {
 				for range tt.restarts {
 					r := w.start()
 					time.Sleep(time.Minute)
-					r.end()
+					r.stopAndWait()
 				}
 
-				touched := w.History.Count(func(e history.Event) bool { return e.Op == history.Lock && e.Effect })
-				if tt.probed {
-					require.Zero(t, touched, "nothing is received before a write is answered")
+				deliveries := w.History.Count(func(e history.Event) bool { return e.Op == history.Lock && e.Effect })
+				if tt.probeHangs {
+					require.Zero(t, deliveries, "nothing is received until the write probe succeeds")
 				}
 
-				require.LessOrEqual(t, touched, tt.restarts, "one message for each process")
+				require.LessOrEqual(t, deliveries, tt.restarts, "one message for each process")
 				w.Faults.Clear()
 				w.start()
 				w.waitDrained(time.Hour)

@@ -21,16 +21,15 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 200, "how many seeds TestEverySeed tries")
-	first = flag.Uint64("seed", 1, "the first seed that TestEverySeed tries")
+	seeds     = flag.Int("seeds", 200, "number of seeds for randomised tests")
+	firstSeed = flag.Uint64("seed", 1, "first seed for randomised tests")
 )
 
-// TestEverySeed is torture in bubbles: workers that die and restart at random, faults at random
-// before and after every effect, and a stream of hostile orders; then a quiet end, and every
-// promise checked. To look into one seed: go test ./testenv/e2e -run EverySeed -seeds 1 -seed N.
-func TestEverySeed(t *testing.T) {
+// Sends valid and invalid orders under random faults and restarts, then checks every invariant. To
+// rerun one seed: go test ./testenv/e2e -run RandomFaults -seeds 1 -seed N.
+func TestRandomFaults_Orders(t *testing.T) {
 	for n := range seedCount() {
-		seed := *first + uint64(n)
+		seed := *firstSeed + uint64(n)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			inBubble(t, testenv.Options{Faults: fault.Seed(seed, randomFaults()...)}, func(w *env) {
@@ -41,46 +40,60 @@ func TestEverySeed(t *testing.T) {
 	}
 }
 
-// TestEveryEffectOfEverySeed is the same with commands among the orders: documents that exist are
-// changed, in every way, and messages are sent to a consumer that stores them, and dies too. What
-// must have come of it is worked out from what the environment wrote, and never from what a worker
-// said.
-func TestEveryEffectOfEverySeed(t *testing.T) {
+// Adds every kind of document change, and a downstream consumer that also crashes. Expected results
+// come from the emulators' history, never from the worker's reports.
+func TestRandomFaults_ChangesAndOutbox(t *testing.T) {
 	for n := range max(1, seedCount()/4) {
-		seed := *first + uint64(n)
+		seed := *firstSeed + uint64(n)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, testenv.Options{Config: strings.NewReader(traffic.Config), Faults: fault.Seed(seed, append(randomFaults(), sendFaults()...)...)}, func(w *env) {
-				w.seed, w.records = seed, true
-				w.addNext()
-				w.torture(traffic.NewMixedStream(seed, "s-"), w.startSending, w.startNext)
-				w.waitFor(5*time.Minute, "everything to be sent", func() bool { return !slices.ContainsFunc(w.Stored(), traffic.IsOutbox) })
+
+			inBubble(t, testenv.Options{
+				Config: strings.NewReader(traffic.Config),
+				Faults: fault.Seed(seed, append(randomFaults(), sendFaults()...)...),
+			}, func(w *env) {
+				w.seed = seed
+				w.records = true
+				w.addDownstream()
+				w.torture(traffic.NewMixedStream(seed, "s-"), w.startSending, w.startDownstream)
+
+				w.waitFor(5*time.Minute, "everything to be sent", func() bool {
+					return !slices.ContainsFunc(w.Stored(), traffic.IsOutbox)
+				})
 				w.waitDrained(time.Hour)
 			})
 		})
 	}
 }
 
-// TestEveryClaimOfEverySeed is the same with claims: orders are charged at a provider that keeps
-// idempotency keys, loses requests and answers, and notes each attempt that was not told of an
-// earlier one that may have charged.
-func TestEveryClaimOfEverySeed(t *testing.T) {
+// Adds claims. The provider deduplicates by key, loses requests and responses, and flags any
+// attempt that was not warned of a possible earlier charge.
+func TestRandomFaults_Claims(t *testing.T) {
 	for n := range max(1, seedCount()/4) {
-		seed := *first + uint64(n)
+		seed := *firstSeed + uint64(n)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, testenv.Options{Config: strings.NewReader(traffic.Config), Faults: fault.Seed(seed, append(randomFaults(), sendFaults()...)...)}, func(w *env) {
-				w.seed, w.records, w.provider = seed, true, traffic.NewProvider(seed)
-				w.addNext()
-				w.torture(traffic.NewMixedStream(seed, "s-"), w.startSending, w.startNext)
-				w.waitFor(5*time.Minute, "everything to be sent", func() bool { return !slices.ContainsFunc(w.Stored(), traffic.IsOutbox) })
+
+			inBubble(t, testenv.Options{
+				Config: strings.NewReader(traffic.Config),
+				Faults: fault.Seed(seed, append(randomFaults(), sendFaults()...)...),
+			}, func(w *env) {
+				w.seed = seed
+				w.records = true
+				w.provider = traffic.NewProvider(seed)
+				w.addDownstream()
+				w.torture(traffic.NewMixedStream(seed, "s-"), w.startSending, w.startDownstream)
+
+				w.waitFor(5*time.Minute, "everything to be sent", func() bool {
+					return !slices.ContainsFunc(w.Stored(), traffic.IsOutbox)
+				})
 				w.waitDrained(time.Hour)
 			})
 		})
 	}
 }
 
-// startShop starts a worker that takes commands.
+// startShop starts a worker with the full shop handler.
 func (w *env) startShop() *runner {
 	w.t.Helper()
 	source, err := admission.ParsePartitionSource(shop.Partition)
@@ -88,8 +101,8 @@ func (w *env) startShop() *runner {
 	return w.startWith(shop.Handler(shop.Options{}), nil, func(c *worker.Config) { c.Admission.Partition = source })
 }
 
-// torture sends a stream in bursts while workers come and go, two of each kind, and then lets all
-// of it end well.
+// torture sends a stream in bursts while restarting workers, two of each kind. It then clears the
+// faults and drains the queues.
 func (w *env) torture(stream *traffic.Stream, starts ...func() *runner) {
 	rng := rand.New(rand.NewPCG(w.seed, 7))
 	starts = append(starts, starts...)
@@ -103,7 +116,7 @@ func (w *env) torture(stream *traffic.Stream, starts ...func() *runner) {
 		time.Sleep(time.Duration(rng.IntN(20_000)) * time.Millisecond)
 		switch i := rng.IntN(len(alive)); rng.IntN(4) {
 		case 0, 1:
-			alive[i].die()
+			alive[i].kill()
 			alive[i] = starts[i]()
 		case 2:
 			alive[i].stop()
@@ -123,15 +136,19 @@ func (w *env) torture(stream *traffic.Stream, starts ...func() *runner) {
 	w.waitDrained(time.Hour)
 }
 
-// randomFaults are far denser than in production or in the torture of processes: a bubble waits for
-// free.
+// randomFaults returns much higher fault rates than production sees, since virtual time is free.
 func randomFaults() []fault.Choice {
 	before, after := fault.Before, fault.After
 	silence := fault.Action{Kind: fault.Silence}
 	choices := []fault.Choice{
 		{Op: "cosmosdb.*", Phase: before, Probability: 0.05, Action: fault.DropReply()},
 		{Op: "cosmosdb.*", Phase: after, Probability: 0.05, Action: fault.DropReply()},
-		{Op: "cosmosdb.*", Phase: after, Probability: 0.02, Action: fault.Action{Kind: fault.Drop, Condition: "stream-reset"}},
+		{
+			Op:          "cosmosdb.*",
+			Phase:       after,
+			Probability: 0.02,
+			Action:      fault.Action{Kind: fault.Drop, Condition: "stream-reset"},
+		},
 		{Op: "cosmosdb.*", Phase: before, Probability: 0.02, Action: silence},
 		{Op: "cosmosdb.*", Phase: after, Probability: 0.02, Action: silence},
 		{Op: "cosmosdb.*", Phase: after, Probability: 0.02, Action: fault.Action{Kind: fault.Garble}},
@@ -165,20 +182,33 @@ func randomFaults() []fault.Choice {
 		)
 	}
 
-	// A detach with com.microsoft:server-busy is left to the torture of processes: it makes the
-	// SDK's releaser spin without ever waiting, and in a bubble no time passes while something
-	// spins.
+	// Only the process-based torture run detaches with com.microsoft:server-busy. It makes the
+	// SDK's releaser busy-loop, which stops a bubble's clock.
 	for _, condition := range []string{"amqp:link:detach-forced", "amqp:internal-error", "amqp:not-found"} {
-		choices = append(choices, fault.Choice{Op: history.Lock, Phase: after, Probability: 0.01, Action: fault.DetachLink(condition)})
+		choices = append(choices, fault.Choice{
+			Op:          history.Lock,
+			Phase:       after,
+			Probability: 0.01,
+			Action:      fault.DetachLink(condition),
+		})
 	}
 
 	return append(choices,
 		fault.Choice{Op: history.Lock, Phase: after, Probability: 0.01, Action: silence},
-		fault.Choice{Op: history.Lock, Phase: after, Probability: 0.005, Action: fault.Action{Kind: fault.CloseConnection, Condition: "amqp:connection:forced"}},
-		fault.Choice{Op: history.Lock, Phase: after, Probability: 0.005, Action: fault.Action{Kind: fault.EndSession, Condition: "amqp:internal-error"}},
+		fault.Choice{
+			Op:          history.Lock,
+			Phase:       after,
+			Probability: 0.005,
+			Action:      fault.Action{Kind: fault.CloseConnection, Condition: "amqp:connection:forced"},
+		},
+		fault.Choice{
+			Op:          history.Lock,
+			Phase:       after,
+			Probability: 0.005,
+			Action:      fault.Action{Kind: fault.EndSession, Condition: "amqp:internal-error"},
+		},
 		fault.Choice{Op: history.Lock, Phase: before, Probability: 0.02, Action: fault.Wait(time.Second)},
-		// A round trip takes some time, or none, so that what is read is old before the write that
-		// depends on it.
+		// Random latency lets a read go stale before the write that depends on it.
 		fault.Choice{Op: "cosmosdb.*", Phase: before, Probability: 0.5, Action: fault.Wait(10 * time.Millisecond)},
 	)
 }

@@ -15,58 +15,81 @@ import (
 	"github.com/orderworker/orderworker/worker/admission"
 )
 
-// next is the container of the consumer of what is sent, which is named like its queue.
-const next = traffic.Deliveries
+// downstream names both the queue and the container of the second consumer.
+const downstream = traffic.Deliveries
 
-// addNext makes the container of the next consumer, which is checked too.
-func (w *env) addNext() {
+// addDownstream creates the second consumer's container and includes it in the audit.
+func (w *env) addDownstream() {
 	w.t.Helper()
-	require.NoError(w.t, w.Account.CreateContainer(w.Database, cosmosdb.ContainerSpec{ID: next, PartitionKey: []string{"/pk"}, KeyVersion: 2, DefaultTTL: -1}))
-	w.next = true
+	require.NoError(w.t, w.Account.CreateContainer(w.Database, cosmosdb.ContainerSpec{
+		ID:           downstream,
+		PartitionKey: []string{"/pk"},
+		KeyVersion:   2,
+		DefaultTTL:   -1,
+	}))
+	w.hasDownstream = true
 }
 
-// startSending starts a worker that takes commands and sends messages.
+// startSending starts a shop worker with an outbox.
 func (w *env) startSending() *runner {
 	w.t.Helper()
 	source, err := admission.ParsePartitionSource(shop.Partition)
 	require.NoError(w.t, err)
-	door := &doorway{env: w.Env}
+
+	gate := &gateway{env: w.Env}
 	options := shop.Options{Sends: true}
 	if w.provider != nil {
-		options.Provider = &shop.Provider{Do: func(r *http.Request) (*http.Response, error) { return w.charge(door, r) }, Asks: w.seed%2 == 0}
+		options.Provider = &shop.Provider{
+			Do:   func(r *http.Request) (*http.Response, error) { return w.charge(gate, r) },
+			Asks: w.seed%2 == 0,
+		}
 	}
 
-	return w.startThrough(door, shop.Handler(options), nil, func(c *worker.Config) {
+	return w.startThrough(gate, shop.Handler(options), nil, func(c *worker.Config) {
 		if w.provider != nil {
 			c.Claim.Lease = 30 * time.Second
 		}
+
 		c.Admission.Partition = source
-		c.Outbox = worker.OutboxConfig{SweepEvery: 2 * time.Second, SweepAfter: 10 * time.Second, Destinations: []string{shop.Deliveries, shop.Events}, Sender: worker.NewSender(door.serviceBus)}
+		c.Outbox = worker.OutboxConfig{
+			SweepEvery:   2 * time.Second,
+			SweepAfter:   10 * time.Second,
+			Destinations: []string{shop.Deliveries, shop.Events},
+			Sender:       worker.NewSender(gate.serviceBus),
+		}
 	})
 }
 
-// charge asks the provider. The answer takes a moment, and a worker that has died gets none.
-func (w *env) charge(d *doorway, r *http.Request) (*http.Response, error) {
+// charge calls the provider with a short latency. A killed worker gets no response.
+func (w *env) charge(d *gateway, r *http.Request) (*http.Response, error) {
 	if d.isCut() {
-		return nil, errCut
+		return nil, errKilled
 	}
+
 	resp, err := w.provider.Do(r)
-	if time.Sleep(10 * time.Millisecond); d.isCut() {
-		return nil, errCut
+	time.Sleep(10 * time.Millisecond)
+	if d.isCut() {
+		return nil, errKilled
 	}
 	return resp, err
 }
 
-// startNext starts a worker of the next consumer.
-func (w *env) startNext() *runner {
+// startDownstream starts a worker for the second consumer.
+func (w *env) startDownstream() *runner {
 	w.t.Helper()
 	queue, container, records := w.Queue.Name, w.Container, w.records
-	w.Queue.Name, w.Container, w.records = next, next, false
-	defer func() { w.Queue.Name, w.Container, w.records = queue, container, records }()
+	w.Queue.Name = downstream
+	w.Container = downstream
+	w.records = false
+	defer func() {
+		w.Queue.Name = queue
+		w.Container = container
+		w.records = records
+	}()
 	return w.start()
 }
 
-// sendFaults are those of what workers send.
+// sendFaults returns random faults for outgoing messages.
 func sendFaults() []fault.Choice {
 	silence := fault.Action{Kind: fault.Silence}
 	return []fault.Choice{

@@ -12,17 +12,17 @@ import (
 	"github.com/orderworker/orderworker/worker/workertest"
 )
 
-// TestAContainerThatCannotHoldAMessageDeadLettersNothing gives a worker that does not name its
-// types a container that cannot hold the documents of a message. The message waits on its queue
-// until a person has changed the container or the worker.
-func TestAContainerThatCannotHoldAMessageDeadLettersNothing(t *testing.T) {
+// The worker declares no document types, so the mismatch shows only at commit. The message must
+// stay queued until an operator fixes the configuration.
+func TestWork_UnsuitableContainerKeepsMessage(t *testing.T) {
 	for _, path := range []string{"/id", "/payment", "/ledgerEntry/id"} {
 		t.Run(path, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				env := workertest.Start(t, func(o *testenv.Options) { o.PartitionKey = path })
 				env.Work(worker.Config{}, worker.HandlerFunc(payment))
 				env.Send("pay-1", `{"amount":40,"currency":"EUR"}`)
-				time.Sleep(50 * time.Minute) // its time to live in the queue is an hour
+				time.Sleep(50 * time.Minute) // the message TTL is one hour
+
 				require.Empty(t, env.DeadLetters())
 				require.Empty(t, env.Services.Stored())
 				waiting, err := env.Services.Broker.Messages(env.Services.Queue.Name)

@@ -1,6 +1,5 @@
-// Package workertest tests a handler end to end: the real clients of Service Bus and Cosmos DB, the
-// worker and the store of package cosmosstore, against the embedded environment in the same
-// process.
+// Package workertest tests a handler end to end. It runs the worker, cosmosstore and the Azure SDK
+// clients against in-process emulators.
 //
 //	func TestPayments(t *testing.T) {
 //		env := workertest.Start(t)
@@ -12,9 +11,9 @@
 //		if dead := env.DeadLetters(); len(dead) > 0 { ... }
 //	}
 //
-// All connections are in memory, so it works in a testing/synctest bubble, where waiting takes no
-// time, and outside of one. What can go wrong on the way is planned with the Faults of
-// [Env.Services]. To test a handler without a broker, see package handlertest.
+// Connections are in memory, so tests can run inside or outside a testing/synctest bubble. Inject
+// failures through the Faults field of [Env.Services]. To test a handler without a broker, see
+// package handlertest.
 package workertest
 
 import (
@@ -23,7 +22,6 @@ import (
 	"errors"
 	"net"
 	"strings"
-	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
@@ -32,13 +30,10 @@ import (
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/internal/replica"
 )
 
-// replicaLag delays writes on their way to the read replica, as in Azure. A test can change it with
-// Services.Account.SetLag.
-const replicaLag = 20 * time.Millisecond
-
-// TB is what an environment needs of a [testing.TB].
+// TB is the subset of [testing.TB] that this package uses.
 type TB interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -47,11 +42,11 @@ type TB interface {
 	Context() context.Context
 }
 
-// Env is an embedded environment with one queue and one container. Make one with [Start]. Its
-// methods are safe for concurrent use, but for those that fail the test, which belong to the
-// goroutine of the test.
+// Env is an emulated environment with one queue and one container. Create one with [Start]. Its
+// methods are safe for concurrent use, but call those that can fail the test only from the test
+// goroutine.
 type Env struct {
-	// Services are the embedded Service Bus and Cosmos DB, their plan of faults and their history.
+	// Services holds the emulators, their injected faults and their request history.
 	Services *testenv.Env
 
 	t        TB
@@ -60,8 +55,9 @@ type Env struct {
 	byID     bool // the partition key is /id, which leaves no room for inbox records
 }
 
-// Start makes an environment that ends with the test. The queue has no duplicate detection, so that
-// repeats reach the worker; each adjust may change that and any other option.
+// Start creates an environment that is closed when the test ends. Duplicate detection is off so
+// that duplicates reach the worker; adjust can change any option. Reads lag slightly behind writes,
+// as in Azure; Services.Account.SetLag changes that.
 func Start(t TB, adjust ...func(*testenv.Options)) *Env {
 	t.Helper()
 	o := testenv.Options{Adjust: func(q *servicebus.Queue) { q.RequiresDuplicateDetection = false }}
@@ -74,7 +70,7 @@ func Start(t TB, adjust ...func(*testenv.Options)) *Env {
 		t.Fatalf("workertest: %v", err)
 	}
 
-	services.Account.SetLag(cosmosdb.Lag{By: replicaLag})
+	services.Account.SetLag(cosmosdb.Lag{By: replica.Lag})
 
 	// azcosmos keeps caches for each endpoint, so no two environments share one.
 	e := &Env{Services: services, t: t, endpoint: "https://" + strings.ToLower(rand.Text()) + ".workertest/"}
@@ -89,8 +85,7 @@ func Start(t TB, adjust ...func(*testenv.Options)) *Env {
 	return e
 }
 
-// Client returns a new client of Service Bus that is connected to the environment. The caller
-// closes it.
+// Client returns a new Service Bus client for the emulator. The caller must close it.
 func (e *Env) Client() (*azservicebus.Client, error) {
 	return azservicebus.NewClientFromConnectionString(
 		e.Services.Broker.ConnectionString("servicebus.workertest"),
@@ -102,20 +97,23 @@ func (e *Env) Client() (*azservicebus.Client, error) {
 	)
 }
 
-// Broker returns the queue, or the subscription by its path, as a worker wants it.
+// Broker returns a [worker.Broker] for the environment's queue or subscription.
 func (e *Env) Broker() worker.Broker { return worker.NewBroker(e.Client, e.Services.Queue.Name) }
 
-// StoreOptions are options for [cosmosstore.Open] that lead to the container of the environment.
-// The types are those of the documents that the handler returns.
+// StoreOptions returns [cosmosstore.Open] options for the environment's container. types lists the
+// document types that the handler creates.
 func (e *Env) StoreOptions(types ...string) cosmosstore.Options {
 	return cosmosstore.Options{
-		Endpoint: e.endpoint, Key: cosmosstore.Key(e.Services.Account.Key()), Transport: e.Services.Account.Transport(),
-		Database: e.Services.Database, Container: e.Services.Container, Types: types,
+		Endpoint:  e.endpoint,
+		Key:       cosmosstore.Key(e.Services.Account.Key()),
+		Transport: e.Services.Account.Transport(),
+		Database:  e.Services.Database,
+		Container: e.Services.Container,
+		Types:     types,
 	}
 }
 
-// Store opens a store over the container of the environment, which is closed at the end of the
-// test.
+// Store opens the environment's container. The store is closed when the test ends.
 func (e *Env) Store(types ...string) *cosmosstore.Store {
 	e.t.Helper()
 	return e.open(e.StoreOptions(types...))
@@ -127,13 +125,12 @@ func (e *Env) open(o cosmosstore.Options) *cosmosstore.Store {
 	if err != nil {
 		e.t.Fatalf("workertest: open the store: %v", err)
 	}
-	e.t.Cleanup(func() { _ = store.Close() }) // it has nothing to say
+	e.t.Cleanup(func() { _ = store.Close() })
 	return store
 }
 
-// Work runs a worker with this handler until the end of the test. The lock duration and the maximum
-// delivery count of c default to those of the queue. It may be called several times, for several
-// workers.
+// Work runs a worker until the test ends. c.LockDuration and c.MaxDeliveryCount default to the
+// queue's. Each call starts another worker.
 func (e *Env) Work(c worker.Config, h worker.Handler, types ...string) {
 	e.t.Helper()
 	if c.LockDuration == 0 {
@@ -158,7 +155,7 @@ func (e *Env) Work(c worker.Config, h worker.Handler, types ...string) {
 	e.t.Cleanup(func() {
 		stop()
 		if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
-			e.t.Errorf("workertest: the worker ended with: %v", err)
+			e.t.Errorf("workertest: worker failed: %v", err)
 		}
 	})
 }

@@ -11,18 +11,21 @@ import (
 	"github.com/orderworker/orderworker/worker/workertest"
 )
 
-// payment is the handler under test: a payment becomes a document of its own and two ledger entries.
+// payment is the handler under test. It stores a payment and two ledger entries.
 func payment(_ context.Context, m worker.Message) (worker.Effects, error) {
 	var p struct {
 		Amount   int    `json:"amount"`
 		Currency string `json:"currency"`
 	}
+
 	if err := json.Unmarshal(m.Body, &p); err != nil {
 		return worker.Effects{}, worker.Reject("PaymentInvalid", err)
 	}
+
 	if p.Currency != "EUR" {
-		return worker.Effects{}, worker.Reject("CurrencyUnknown", errors.New("only EUR is taken"))
+		return worker.Effects{}, worker.Reject("CurrencyUnknown", errors.New("only EUR is supported"))
 	}
+
 	return worker.Create(
 		worker.Document{Type: "payment", Content: m.Body},
 		worker.Document{Name: "debit", Type: "ledgerEntry", Content: fmt.Appendf(nil, `{"amount":%d}`, -p.Amount)},
@@ -30,7 +33,7 @@ func payment(_ context.Context, m worker.Message) (worker.Effects, error) {
 	), nil
 }
 
-// A handler is tested end to end, with the real clients and without anything to install. In a test, t is its *testing.T.
+// This example tests a handler end to end. In a real test, t is the *testing.T.
 func Example() {
 	t := &exampleTest{}
 	defer t.end()
@@ -38,7 +41,7 @@ func Example() {
 	env := workertest.Start(t)
 	env.Work(worker.Config{Program: "shop-payments"}, worker.HandlerFunc(payment), "payment", "ledgerEntry")
 	env.Send("pay-1", `{"amount":40,"currency":"EUR"}`)
-	env.WaitUntilSettled(time.Minute) // two at once are worked on side by side, and either may be first
+	env.WaitUntilSettled(time.Minute) // otherwise the duplicate could commit first
 	env.Send("pay-1", `{"currency": "EUR", "amount": 40}`)
 	env.Send("pay-2", `{"amount":1,"currency":"XXX"}`)
 	env.WaitUntilSettled(time.Minute)
@@ -48,6 +51,7 @@ func Example() {
 	for _, d := range stored.Documents {
 		fmt.Println(d.Type, string(d.Content))
 	}
+
 	for _, d := range env.DeadLetters() {
 		fmt.Println(d.MessageID, d.Reason)
 	}
@@ -59,7 +63,7 @@ func Example() {
 	// pay-2 CurrencyUnknown
 }
 
-// exampleTest is a *testing.T for an example, which has none.
+// exampleTest implements workertest.TB, because examples have no *testing.T.
 type exampleTest struct{ cleanups []func() }
 
 func (*exampleTest) Helper()                           {}

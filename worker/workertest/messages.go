@@ -7,13 +7,13 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// Send sends a message with this MessageId and body, as the client of a sender does.
+// Send sends a message with the given MessageId and body.
 func (e *Env) Send(messageID, body string) {
 	e.t.Helper()
 	e.SendMessages(&azservicebus.Message{MessageID: &messageID, Body: []byte(body)})
 }
 
-// SendMessages sends messages of any form, in their order.
+// SendMessages sends messages in order.
 func (e *Env) SendMessages(messages ...*azservicebus.Message) {
 	e.t.Helper()
 	if err := e.send(e.t.Context(), messages); err != nil {
@@ -26,7 +26,7 @@ func (e *Env) send(ctx context.Context, messages []*azservicebus.Message) error 
 	if err != nil {
 		return err
 	}
-	defer func() { _ = client.Close(ctx) }() // what was sent is sent
+	defer func() { _ = client.Close(ctx) }() // cannot affect messages already sent
 
 	sender, err := client.NewSender(e.Services.SendsTo(), nil)
 	if err != nil {
@@ -42,27 +42,27 @@ func (e *Env) send(ctx context.Context, messages []*azservicebus.Message) error 
 	return nil
 }
 
-// lookPause is the queue polling interval.
-const lookPause = 5 * time.Millisecond
+const pollInterval = 5 * time.Millisecond
 
-// WaitUntilSettled waits until no message is left on the queue: each was completed or
-// dead-lettered. It fails the test when that takes longer than limit.
+// WaitUntilSettled waits until every message is completed or dead-lettered. It fails the test if
+// that takes longer than limit.
 func (e *Env) WaitUntilSettled(limit time.Duration) {
 	e.t.Helper()
-	end := time.Now().Add(limit)
-	look := time.NewTicker(lookPause)
-	defer look.Stop()
+	deadline := time.Now().Add(limit)
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
 
-	for ; ; <-look.C {
+	for ; ; <-poll.C {
 		c, err := e.Services.Broker.Counts(e.Services.Queue.Name)
 		if err != nil {
 			e.t.Fatalf("workertest: %v", err)
 		}
+
 		left := c.Active + c.Locked + c.Deferred + c.Scheduled
 		if left == 0 {
 			return
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			e.t.Fatalf("workertest: after %v, %d messages are still on the queue: %+v", limit, left, c)
 			return
 		}
@@ -77,13 +77,14 @@ type DeadLetter struct {
 	Reason, Description string
 }
 
-// DeadLetters returns the dead-lettered messages, the oldest first.
+// DeadLetters returns the dead-lettered messages, oldest first.
 func (e *Env) DeadLetters() []DeadLetter {
 	e.t.Helper()
 	messages, err := e.Services.Broker.Messages(e.Services.Queue.Name + "/$DeadLetterQueue")
 	if err != nil {
 		e.t.Fatalf("workertest: %v", err)
 	}
+
 	var dead []DeadLetter
 	for _, m := range messages {
 		dead = append(dead,

@@ -49,7 +49,8 @@ func debit(ctx context.Context, m worker.Message) (worker.Effects, error) {
 		return worker.Effects{}, fmt.Errorf("the account: %w", err)
 	}
 	if a.Balance < o.Amount {
-		return worker.Effects{}, worker.Reject("InsufficientFunds", fmt.Errorf("the balance is %d and the debit %d cents", a.Balance, o.Amount))
+		return worker.Effects{}, worker.Reject("InsufficientFunds",
+			fmt.Errorf("the balance is %d and the debit %d cents", a.Balance, o.Amount))
 	}
 
 	content, err := json.Marshal(account{Balance: a.Balance - o.Amount, Debits: a.Debits + 1})

@@ -15,19 +15,23 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-// send sends so many debits of an account.
+// send sends the given number of debits for one account.
 func send(env *apptest.Env, prefix string, debits int, amount int64) {
 	var messages []*azservicebus.Message
 	for n := range debits {
 		id := fmt.Sprint(prefix, n)
-		messages = append(messages, &azservicebus.Message{MessageID: &id, Body: fmt.Appendf(nil, `{"amount":%d}`, amount),
-			ApplicationProperties: map[string]any{"accountId": "acc-1"}})
+		messages = append(messages, &azservicebus.Message{
+			MessageID:             &id,
+			Body:                  fmt.Appendf(nil, `{"amount":%d}`, amount),
+			ApplicationProperties: map[string]any{"accountId": "acc-1"},
+		})
 	}
 	env.SendMessages(messages...)
 }
 
 func TestDebit_ExactAcrossWorkers(t *testing.T) {
 	t.Parallel()
+
 	const debits, amount, spare = 200, 7, 5
 	env := apptest.Start(t, nil, "WORKER_PARTITION=property:accountId")
 	env.Put(fmt.Sprintf(`{"id":"acc-1","pk":"acc-1","balance":%d,"debits":0}`, debits*amount+spare))
@@ -36,24 +40,31 @@ func TestDebit_ExactAcrossWorkers(t *testing.T) {
 		runs.Add(1)
 		return debit(ctx, m)
 	}))
+
 	send(env, "d", debits, amount)
 	workers := make([]*apptest.Worker, 8)
 	for i := range workers {
 		workers[i] = env.Work(counted)
 	}
+
 	env.WaitUntilSettled(5 * time.Minute)
-	fmt.Printf("%d debits of one account by %d workers took %d runs of the handler\n", debits, len(workers), runs.Load())
+	fmt.Printf("%d debits of one account by %d workers took %d runs of the handler\n", debits, len(workers),
+		runs.Load())
+
 	require.GreaterOrEqual(t, runs.Load(), int64(debits))
-	require.Empty(t, env.DeadLetters(), "nobody is dead-lettered for losing a race")
+	require.Empty(t, env.DeadLetters(), "losing a race must not dead-letter a message")
 	committed := 0
 	for _, w := range workers[1:] {
 		counts := w.Stop()
 		committed += counts["created"] + counts["own_write"]
 	}
+
 	var a account
 	env.Document("acc-1", &a)
 	require.Equal(t, account{Balance: spare, Debits: debits}, a)
-	require.Equal(t, debits, env.Services.History.Count(func(e history.Event) bool { return e.Op == history.ExecuteBatch && e.Effect }))
+	require.Equal(t, debits, env.Services.History.Count(func(e history.Event) bool {
+		return e.Op == history.ExecuteBatch && e.Effect
+	}))
 
 	send(env, "too-much", 1, amount)
 	env.WaitUntilSettled(time.Minute)
@@ -62,6 +73,7 @@ func TestDebit_ExactAcrossWorkers(t *testing.T) {
 	require.Equal(t, 1, counts["rejected"]+counts["dead_lettered"])
 	require.Len(t, env.DeadLetters(), 1)
 	require.Equal(t, "InsufficientFunds", env.DeadLetters()[0].Reason)
+
 	env.Document("acc-1", &a)
 	require.EqualValues(t, spare, a.Balance)
 }

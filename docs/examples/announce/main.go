@@ -16,8 +16,10 @@ func main() { app.Main(program()) }
 
 func program() app.Program {
 	return app.Program{
-		Name: "announce", Summary: "Store orders, announce them and reserve stock",
-		Handler: worker.HandlerFunc(accept), Types: []string{"order"},
+		Name:    "announce",
+		Summary: "Store orders, announce them and reserve stock",
+		Handler: worker.HandlerFunc(accept),
+		Types:   []string{"order"},
 	}
 }
 
@@ -34,7 +36,8 @@ type order struct {
 func accept(_ context.Context, m worker.Message) (worker.Effects, error) {
 	var o order
 	if err := json.Unmarshal(m.Body, &o); err != nil || o.SKU == "" || o.Quantity < 1 {
-		return worker.Effects{}, worker.Reject("InvalidOrder", errors.New("an order has a sku and a quantity of at least 1"))
+		return worker.Effects{}, worker.Reject("InvalidOrder",
+			errors.New("an order has a sku and a quantity of at least 1"))
 	}
 
 	reserve, err := json.Marshal(o)
@@ -43,8 +46,20 @@ func accept(_ context.Context, m worker.Message) (worker.Effects, error) {
 	}
 
 	effects := worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(
-		worker.Outgoing{Name: "accepted", To: "order-events", Subject: "OrderAccepted", ContentType: "application/json", Body: m.Body},
-		worker.Outgoing{Name: "reserve", To: "stock", Subject: "ReserveStock", ContentType: "application/json", Body: reserve},
+		worker.Outgoing{
+			Name:        "accepted",
+			To:          "order-events",
+			Subject:     "OrderAccepted",
+			ContentType: "application/json",
+			Body:        m.Body,
+		},
+		worker.Outgoing{
+			Name:        "reserve",
+			To:          "stock",
+			Subject:     "ReserveStock",
+			ContentType: "application/json",
+			Body:        reserve,
+		},
 	)
 	if o.HoldMinutes > 0 {
 		effects = effects.Send(worker.Outgoing{

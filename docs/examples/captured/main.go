@@ -15,8 +15,10 @@ func main() { app.Main(program()) }
 
 func program() app.Program {
 	return app.Program{
-		Name: "captured", Summary: "Set orders to PAID when their payments are captured",
-		Handler: worker.HandlerFunc(captured), Changes: true,
+		Name:    "captured",
+		Summary: "Set orders to PAID when their payments are captured",
+		Handler: worker.HandlerFunc(captured),
+		Changes: true,
 	}
 }
 
@@ -31,7 +33,8 @@ type payment struct {
 func captured(_ context.Context, m worker.Message) (worker.Effects, error) {
 	var p payment
 	if err := json.Unmarshal(m.Body, &p); err != nil || p.PaymentID == "" {
-		return worker.Effects{}, worker.Reject("InvalidPayment", errors.New("a payment has a paymentId and an amount in cents"))
+		return worker.Effects{}, worker.Reject("InvalidPayment",
+			errors.New("a payment has a paymentId and an amount in cents"))
 	}
 	effects := worker.Apply(worker.Patch(m.Partition,
 		worker.Set("/status", "PAID"),

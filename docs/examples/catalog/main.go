@@ -13,8 +13,10 @@ func main() { app.Main(program()) }
 
 func program() app.Program {
 	return app.Program{
-		Name: "catalog", Summary: "Store the prices of articles",
-		Handler: worker.HandlerFunc(priced), Changes: true,
+		Name:    "catalog",
+		Summary: "Store the prices of articles",
+		Handler: worker.HandlerFunc(priced),
+		Changes: true,
 	}
 }
 

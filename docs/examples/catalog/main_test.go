@@ -13,15 +13,21 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-func TestAnArticleIsOneWriteAndOneSettle(t *testing.T) {
+func TestCatalog_OneWritePerMessage(t *testing.T) {
 	t.Parallel()
+
 	env := apptest.Start(t, nil, "WORKER_PARTITION=property:sku")
 	worker := env.Work(program())
 	for _, body := range []string{`{"price":100}`, `{"price":100}`, `{"price":120}`} {
 		id := "price-of-tea"
-		env.SendMessages(&azservicebus.Message{MessageID: &id, Body: []byte(body), ApplicationProperties: map[string]any{"sku": "tea"}})
+		env.SendMessages(&azservicebus.Message{
+			MessageID:             &id,
+			Body:                  []byte(body),
+			ApplicationProperties: map[string]any{"sku": "tea"},
+		})
 		env.WaitUntilSettled(time.Minute)
 	}
+
 	var article struct{ Price int }
 	env.Document("tea", &article)
 	require.Equal(t, 120, article.Price)
@@ -30,13 +36,13 @@ func TestAnArticleIsOneWriteAndOneSettle(t *testing.T) {
 	require.Equal(t, slices.Repeat([]string{history.Lock, history.ExecuteBatch, history.Complete}, 3), requests(env))
 }
 
-// requests are the requests of the worker for its messages, in order: all but those of connections, of account and container, and
-// of a ready worker.
+// requests returns the per-message operations in order, without setup and health probes.
 func requests(env *apptest.Env) []string {
 	var ops []string
 	for _, e := range env.Services.History.Events() {
 		switch e.Op {
-		case history.Send, history.Attach, history.PutToken, history.Connect, history.Peek, history.ReadAccount, history.ReadContainer:
+		case history.Send, history.Attach, history.PutToken, history.Connect, history.Peek,
+			history.ReadAccount, history.ReadContainer:
 		default:
 			if !strings.Contains(e.Partition, "~probe") && !history.IsManifest(e.Key) {
 				ops = append(ops, e.Op)

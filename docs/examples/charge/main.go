@@ -18,7 +18,7 @@ import (
 
 func main() { app.Main(program(os.Getenv)) }
 
-// program is the program for the provider that the environment names.
+// program configures the payment provider from the environment.
 func program(getenv func(string) string) app.Program {
 	lease, _ := time.ParseDuration(cmp.Or(getenv("CHARGE_LEASE"), "1m"))
 	p := provider{url: getenv("PROVIDER_URL"), client: &http.Client{Timeout: 30 * time.Second}}
@@ -30,9 +30,11 @@ func program(getenv func(string) string) app.Program {
 
 func chargeProgram(h worker.Handler, claim worker.ClaimConfig) app.Program {
 	return app.Program{
-		Name: "shop-charge", Summary: "Charge cards, and store payments with their receipts",
-		Handler: h, Types: []string{"payment", "receipt"},
-		Claim: claim,
+		Name:    "shop-charge",
+		Summary: "Charge cards, and store payments with their receipts",
+		Handler: h,
+		Types:   []string{"payment", "receipt"},
+		Claim:   claim,
 	}
 }
 
@@ -54,7 +56,8 @@ type charges struct{ provider provider }
 func (h charges) Handle(ctx context.Context, m worker.Message) (worker.Effects, error) {
 	var p payment
 	if err := json.Unmarshal(m.Body, &p); err != nil || p.Card == "" || p.Amount <= 0 {
-		return worker.Effects{}, worker.Reject("InvalidPayment", errors.New("a payment has a card and a positive amount in cents"))
+		return worker.Effects{}, worker.Reject("InvalidPayment",
+			errors.New("a payment has a card and a positive amount in cents"))
 	}
 
 	r, err := worker.Once(ctx, m, "charge", func(ctx context.Context) (receipt, error) {
@@ -67,7 +70,7 @@ func (h charges) Handle(ctx context.Context, m worker.Message) (worker.Effects, 
 	return paid(m, r), nil
 }
 
-// keyed is the handler for a provider that keeps keys, and can be asked about them.
+// keyed is the handler for a provider that can look up charges by idempotency key.
 type keyed struct{ charges }
 
 // Reconcile asks the provider whether an earlier attempt charged the card.

@@ -28,76 +28,81 @@ import (
 
 func TestMain(m *testing.M) { apptest.Main(m, program(os.Getenv)) }
 
-// A ledger is a payment provider on loopback. It keeps keys or not, and loses the answers to charges of the cards whose names say so.
-type ledger struct {
+// fakeProvider is a payment provider on loopback. The card name selects the failure to simulate.
+type fakeProvider struct {
 	*httptest.Server
-	keys bool
+	keys bool // deduplicate by idempotency key
 
 	mu      sync.Mutex
 	charged []string                         // the keys of all charges, in order
 	tries   map[string]int                   // by key
-	around  map[string]func(key string) bool // before and after a charge; false ends the connection
+	hooks   map[string]func(key string) bool // called before and after a charge; false drops the connection
 }
 
-func newLedger(t *testing.T, keys bool) *ledger {
-	l := &ledger{keys: keys, tries: map[string]int{}, around: map[string]func(string) bool{}}
-	l.Server = httptest.NewServer(l)
-	t.Cleanup(l.Close)
-	return l
+func newFakeProvider(t *testing.T, keys bool) *fakeProvider {
+	fake := &fakeProvider{keys: keys, tries: map[string]int{}, hooks: map[string]func(string) bool{}}
+	fake.Server = httptest.NewServer(fake)
+	t.Cleanup(fake.Close)
+	return fake
 }
 
 // ServeHTTP implements [http.Handler].
-func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (fake *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	fake.mu.Lock()
+	defer fake.mu.Unlock()
 	if r.Method == http.MethodGet {
-		if n := slices.Index(l.charged, r.FormValue("key")); n >= 0 {
+		if n := slices.Index(fake.charged, r.FormValue("key")); n >= 0 {
 			fmt.Fprintf(w, `{"id":"ch_%d"}`, n)
 			return
 		}
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}
+
 	var p payment
 	key := r.Header.Get("Idempotency-Key")
 	if err := json.NewDecoder(r.Body).Decode(&p); err != nil || key == "" {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
-	l.tries[key]++
+
+	fake.tries[key]++
 	switch {
 	case p.Card == "declined":
 		w.WriteHeader(http.StatusPaymentRequired)
 		return
-	case p.Card == "busy" && l.tries[key] == 1:
+	case p.Card == "busy" && fake.tries[key] == 1:
 		w.WriteHeader(http.StatusTooManyRequests)
 		return
 	}
-	l.at("before", key)
-	n := slices.Index(l.charged, key)
-	if n < 0 || !l.keys {
-		n = len(l.charged)
-		l.charged = append(l.charged, key)
+
+	fake.runHook("before", key)
+	n := slices.Index(fake.charged, key)
+	if n < 0 || !fake.keys {
+		n = len(fake.charged)
+		fake.charged = append(fake.charged, key)
 	}
-	l.at("after", key)
-	if p.Card == "answer lost" && l.tries[key] == 1 {
+
+	fake.runHook("after", key)
+	if p.Card == "response lost" && fake.tries[key] == 1 {
 		panic(http.ErrAbortHandler)
 	}
+
 	w.WriteHeader(http.StatusCreated)
 	fmt.Fprintf(w, `{"id":"ch_%d"}`, n)
 }
 
-func (l *ledger) at(moment, key string) {
-	if f := l.around[moment]; f != nil && !f(key) {
+func (fake *fakeProvider) runHook(moment, key string) {
+	if f := fake.hooks[moment]; f != nil && !f(key) {
 		panic(http.ErrAbortHandler)
 	}
 }
 
-func (l *ledger) charges(key string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (fake *fakeProvider) charges(key string) int {
+	fake.mu.Lock()
+	defer fake.mu.Unlock()
 	n := 0
-	for _, c := range l.charged {
+	for _, c := range fake.charged {
 		if c == key {
 			n++
 		}
@@ -105,21 +110,30 @@ func (l *ledger) charges(key string) int {
 	return n
 }
 
-func (l *ledger) tried(key string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.tries[key]
+func (fake *fakeProvider) tried(key string) int {
+	fake.mu.Lock()
+	defer fake.mu.Unlock()
+	return fake.tries[key]
 }
 
-// newShop is an environment for a program of this provider. What a killed worker has locked comes back after five seconds.
-func newShop(t *testing.T, l *ledger) (*apptest.Env, app.Program) {
-	settings := []string{"PROVIDER_URL=" + l.URL, "PROVIDER_KEYS=some", "CHARGE_LEASE=4s", "WORKER_LOCK_DURATION=5s", "WORKER_RETRY_BASE=20ms"}
-	if !l.keys {
+// newShop starts an environment for the provider. Short locks speed up redelivery after a kill.
+func newShop(t *testing.T, fake *fakeProvider) (*apptest.Env, app.Program) {
+	settings := []string{
+		"PROVIDER_URL=" + fake.URL, "PROVIDER_KEYS=some", "CHARGE_LEASE=4s", "WORKER_LOCK_DURATION=5s",
+		"WORKER_RETRY_BASE=20ms",
+	}
+
+	if !fake.keys {
 		settings[1] = "PROVIDER_KEYS=none"
 	}
+
 	env := apptest.Start(t, func(o *testenv.Options) {
-		o.Adjust = func(q *servicebus.Queue) { q.RequiresDuplicateDetection, q.LockDuration = false, 5*time.Second }
+		o.Adjust = func(q *servicebus.Queue) {
+			q.RequiresDuplicateDetection = false
+			q.LockDuration = 5 * time.Second
+		}
 	}, settings...)
+
 	return env, program(func(name string) string {
 		for _, s := range settings {
 			if value, ok := strings.CutPrefix(s, name+"="); ok {
@@ -130,38 +144,41 @@ func newShop(t *testing.T, l *ledger) (*apptest.Env, app.Program) {
 	})
 }
 
-// A point is a moment at which a worker is killed that works on the message of the same name.
+// A point is a place to kill the worker. Its name is also the ID of the message in flight.
 type point struct {
 	name string
-	kill func(env *apptest.Env, l *ledger, id string, kill func())
+	kill func(env *apptest.Env, fake *fakeProvider, id string, kill func())
 }
 
-// points are before and after each step: the claim, the charge, the commit and the settlement.
-func points() []point {
+// crashPoints returns a point before and after each step of a claimed message.
+func crashPoints() []point {
 	rule := func(name, op, key string, nth int) []point {
 		return []point{
-			{"before-" + name, func(env *apptest.Env, _ *ledger, id string, kill func()) {
-				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(nth).Before(fault.Action{Kind: fault.Drop, Do: kill}))
+			{"before-" + name, func(env *apptest.Env, _ *fakeProvider, id string, kill func()) {
+				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(nth).
+					Before(fault.Action{Kind: fault.Drop, Do: kill}))
 			}},
-			{"after-" + name, func(env *apptest.Env, _ *ledger, id string, kill func()) {
+			{"after-" + name, func(env *apptest.Env, _ *fakeProvider, id string, kill func()) {
 				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(nth).After(fault.Call(kill)))
 			}},
 		}
 	}
+
 	charge := func(moment string) point {
-		return point{moment + "-charge", func(_ *apptest.Env, l *ledger, id string, kill func()) {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.around[moment] = func(key string) bool {
+		return point{moment + "-charge", func(_ *apptest.Env, fake *fakeProvider, id string, kill func()) {
+			fake.mu.Lock()
+			defer fake.mu.Unlock()
+			fake.hooks[moment] = func(key string) bool {
 				if key != id+"~part.charge" {
 					return true
 				}
-				delete(l.around, moment)
+				delete(fake.hooks, moment)
 				kill()
 				return false
 			}
 		}}
 	}
+
 	return slices.Concat(
 		rule("claim", history.CreateDocument, "~part.inbox-record", 1),
 		rule("intent", history.ExecuteBatch, "~part.inbox-record", 1),
@@ -172,45 +189,53 @@ func points() []point {
 	)
 }
 
-// TestCharge_OnceAcrossCrashes kills a process at each point, and lets another one carry on with all of it. The ledger of
-// the provider tells what happened.
+// One process is killed at each crash point, and a final worker finishes all the messages.
 func TestCharge_OnceAcrossCrashes(t *testing.T) {
 	for _, keys := range []bool{true, false} {
 		t.Run(fmt.Sprintf("keys %v", keys), func(t *testing.T) {
 			t.Parallel()
-			l := newLedger(t, keys)
-			env, p := newShop(t, l)
-			for _, point := range points() {
-				doomed := env.Spawn()
-				point.kill(env, l, point.name, doomed.Kill)
+
+			fake := newFakeProvider(t, keys)
+			env, p := newShop(t, fake)
+			for _, point := range crashPoints() {
+				victim := env.Spawn()
+				point.kill(env, fake, point.name, victim.Kill)
 				env.Send(point.name, `{"card":"4242","amount":4000}`)
-				<-doomed.Done()
+				<-victim.Done()
 			}
+
 			env.Work(p)
 			env.WaitUntilSettled(time.Minute)
-			left := map[string]bool{}
+			deadLettered := map[string]bool{}
 			for _, d := range env.DeadLetters() {
 				require.Equal(t, "ClaimExpired", d.Reason)
-				left[d.MessageID] = true
+				deadLettered[d.MessageID] = true
 			}
-			for _, point := range points() {
+
+			for _, point := range crashPoints() {
 				_, payment := env.Services.Account.Document(env.Services.Database, env.Services.Container, point.name)
-				_, receipt := env.Services.Account.Document(env.Services.Database, env.Services.Container, point.name+"~part.receipt")
+				_, receipt := env.Services.Account.Document(env.Services.Database, env.Services.Container,
+					point.name+"~part.receipt")
 				require.Equal(t, payment, receipt, point.name)
-				n := l.charges(point.name + "~part.charge")
+
+				n := fake.charges(point.name + "~part.charge")
 				if payment {
 					require.Equal(t, 1, n, point.name)
 					continue
 				}
-				require.False(t, keys, "%s is not paid although the provider keeps keys", point.name)
-				require.True(t, left[point.name], point.name)
+
+				require.False(t, keys, "%s is unpaid although the provider supports idempotency keys", point.name)
+				require.True(t, deadLettered[point.name], point.name)
 				require.LessOrEqual(t, n, 1, point.name)
 			}
+
 			if keys {
-				require.Empty(t, left)
+				require.Empty(t, deadLettered)
 			} else {
-				require.True(t, left["after-charge"] && left["before-charge"], "only an operator can tell these apart")
-				require.False(t, left["after-result"] || left["before-commit"], "a recorded result needs no operator")
+				require.True(t, deadLettered["after-charge"] && deadLettered["before-charge"],
+					"only an operator can tell these apart")
+				require.False(t, deadLettered["after-result"] || deadLettered["before-commit"],
+					"a recorded result needs no operator")
 			}
 		})
 	}
@@ -218,65 +243,91 @@ func TestCharge_OnceAcrossCrashes(t *testing.T) {
 
 func TestCharge_ReconcilesLostResponse(t *testing.T) {
 	t.Parallel()
-	l := newLedger(t, true)
-	env, p := newShop(t, l)
+
+	fake := newFakeProvider(t, true)
+	env, p := newShop(t, fake)
 	w := env.Work(p)
-	for _, card := range []string{"answer lost", "declined", "busy"} {
+	for _, card := range []string{"response lost", "declined", "busy"} {
 		env.Send(card, fmt.Sprintf(`{"card":%q,"amount":4000}`, card))
 	}
+
 	env.WaitUntilSettled(time.Minute)
 	w.Stop()
-	require.Equal(t, []int{1, 0, 1}, []int{l.charges("answer~20lost~part.charge"), l.charges("declined~part.charge"), l.charges("busy~part.charge")})
-	require.Equal(t, 1, l.tried("answer~20lost~part.charge"), "the provider was asked, and not to charge again")
-	require.Equal(t, 2, l.tried("busy~part.charge"), "a refusal is no doubt")
+
+	require.Equal(t, 1, fake.charges("response~20lost~part.charge"))
+	require.Zero(t, fake.charges("declined~part.charge"))
+	require.Equal(t, 1, fake.charges("busy~part.charge"))
+	require.Equal(t, 1, fake.tried("response~20lost~part.charge"), "reconciling must not repeat the charge")
+	require.Equal(t, 2, fake.tried("busy~part.charge"), "a throttled charge is retried")
+
 	dead := env.DeadLetters()
 	require.Len(t, dead, 1)
 	require.Equal(t, "CardDeclined", dead[0].Reason)
-	require.Regexp(t, `outcome +{"charge":"ch_\d"}`, env.Run(p, "get", "answer lost"))
+	require.Regexp(t, `outcome +{"charge":"ch_\d"}`, env.Run(p, "get", "response lost"))
 }
 
 func TestCharge_OperatorResolvesClaim(t *testing.T) {
 	t.Parallel()
-	l := newLedger(t, false)
-	env, p := newShop(t, l)
+
+	fake := newFakeProvider(t, false)
+	env, p := newShop(t, fake)
 	w := env.Work(p)
 	for _, id := range []string{"pay-1", "pay-2"} {
-		env.Send(id, `{"card":"answer lost","amount":4000}`)
+		env.Send(id, `{"card":"response lost","amount":4000}`)
 	}
+
 	env.WaitUntilSettled(time.Minute)
 	w.Stop()
 	require.Len(t, env.DeadLetters(), 2)
 	require.Regexp(t, `claim +attempt 1, since .*, expired`, env.Run(p, "get", "pay-1"))
+
 	numbers := map[string]string{}
 	dead, err := env.Services.Broker.Messages(env.Services.Queue.Name + "/$DeadLetterQueue")
 	require.NoError(t, err)
+
 	for _, d := range dead {
 		numbers[d.Key] = strconv.FormatInt(d.Sequence, 10)
 		require.Equal(t, "ClaimExpired", d.DeadLetterReason)
-		require.Regexp(t, `(?s)claim-expired.*external.*resolve \d+ --as not-done .*resolve \d+ --as done --outcome`, env.Run(p, "deadletter", "show", numbers[d.Key]))
+		require.Regexp(t, `(?s)claim-expired.*external.*resolve \d+ --as not-done .*resolve \d+ --as done --outcome`,
+			env.Run(p, "deadletter", "show", numbers[d.Key]))
 	}
-	for _, wrong := range [][]string{{}, {"--as", "maybe"}, {"--as", "done"}, {"--as", "done", "--outcome", "{"}, {"--as", "not-done", "--outcome", "{}"}} {
-		code, _, _ := env.Command(p, "", append([]string{"deadletter", "resolve", numbers["pay-1"], "--reason", "asked"}, wrong...)...)
+
+	for _, wrong := range [][]string{
+		{},
+		{"--as", "maybe"},
+		{"--as", "done"},
+		{"--as", "done", "--outcome", "{"},
+		{"--as", "not-done", "--outcome", "{}"},
+	} {
+		code, _, _ := env.Command(p, "",
+			append([]string{"deadletter", "resolve", numbers["pay-1"], "--reason", "asked"}, wrong...)...)
 		require.Equal(t, 2, code, wrong)
 	}
-	require.Contains(t, env.Run(p, "deadletter", "resolve", numbers["pay-1"], "--as", "done", "--outcome", `{"charge":"ch_0"}`, "--reason", "it is in the ledger"), "resolved")
-	require.Contains(t, env.Run(p, "deadletter", "resolve", numbers["pay-2"], "--as", "not-done", "--reason", "asked"), "released")
+
+	require.Contains(t, env.Run(p, "deadletter", "resolve", numbers["pay-1"], "--as", "done", "--outcome",
+		`{"charge":"ch_0"}`, "--reason", "it is in the ledger"), "resolved")
+	require.Contains(t, env.Run(p, "deadletter", "resolve", numbers["pay-2"], "--as", "not-done", "--reason", "asked"),
+		"released")
 	require.Regexp(t, `outcome +{"charge":"ch_0"}`, env.Run(p, "get", "pay-1"))
+
 	var stored struct{ Receipt receipt }
 	env.Document("pay-1~part.receipt", &stored)
 	require.Equal(t, "ch_0", stored.Receipt.Charge)
-	require.Equal(t, 1, l.tried("pay-1~part.charge"))
+	require.Equal(t, 1, fake.tried("pay-1~part.charge"))
 	require.Contains(t, env.Run(p, "deadletter", "log"), "resolve")
 	require.Len(t, env.DeadLetters(), 1)
+
 	env.Run(p, "deadletter", "reprocess", numbers["pay-2"], "--reason", "it was not charged")
 	require.Empty(t, env.DeadLetters())
 }
 
 func TestCharge_UnreachableProviderLeavesNoDoubt(t *testing.T) {
 	t.Parallel()
-	l := newLedger(t, true)
-	h := charges{provider{url: l.URL, client: l.Client()}}
-	l.Close()
+
+	fake := newFakeProvider(t, true)
+	h := charges{provider{url: fake.URL, client: fake.Client()}}
+	fake.Close()
+
 	_, err := h.Handle(context.Background(), worker.Message{Body: []byte(`{"card":"4242","amount":1}`)})
 	require.Error(t, err)
 	_, doubt := errors.AsType[*worker.InDoubtError](err)

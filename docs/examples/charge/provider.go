@@ -25,12 +25,14 @@ func (p provider) charge(ctx context.Context, key string, pay payment) (string, 
 	if err != nil {
 		return "", err
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url+"/charges", bytes.NewReader(body))
 	if err != nil {
 		return "", err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Idempotency-Key", key)
+
 	id, status, err := p.do(req)
 	switch {
 	case notSent(err):
@@ -53,6 +55,7 @@ func (p provider) find(ctx context.Context, key string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	id, status, err := p.do(req)
 	if err == nil && status != http.StatusOK && status != http.StatusNotFound {
 		err = fmt.Errorf("the provider returned %d", status)
@@ -66,6 +69,7 @@ func (p provider) do(req *http.Request) (id string, status int, err error) {
 		return "", 0, err
 	}
 	defer resp.Body.Close()
+
 	var charge struct{ ID string }
 	if resp.StatusCode < 300 {
 		if err = json.NewDecoder(resp.Body).Decode(&charge); err == nil && charge.ID == "" {

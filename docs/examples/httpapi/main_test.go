@@ -34,7 +34,8 @@ func withService(t *testing.T, test func(t *testing.T, s service)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // lets the SDK's goroutines end
 		env := workertest.Start(t, func(o *testenv.Options) {
-			o.Config = strings.NewReader(`{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[{"Name":"stock"}]}]}}`)
+			o.Config = strings.NewReader(`{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns",
+				"Queues":[{"Name":"stock"}]}]}}`)
 		})
 		env.Services.Account.SetLag(cosmosdb.Lag{By: 100 * time.Millisecond})
 
@@ -128,7 +129,9 @@ func TestOrders_RejectsBadRequests(t *testing.T) {
 			"not JSON":       {"web", "k", "<order/>", http.StatusBadRequest},
 			"no body":        {"web", "k", "", http.StatusBadRequest},
 			"invalid order":  {"web", "k", `{"sku":"chair"}`, http.StatusBadRequest},
-			"large body":     {"web", "k", chairs + strings.Repeat(" ", maxBodyBytes), http.StatusRequestEntityTooLarge},
+			"large body": {
+				"web", "k", chairs + strings.Repeat(" ", maxBodyBytes), http.StatusRequestEntityTooLarge,
+			},
 		} {
 			response := s.post(tt.client, tt.key, tt.body)
 			require.Equal(t, tt.want, response.Code, name)

@@ -42,6 +42,7 @@ func cancel(t *testing.T, env *apptest.Env, p app.Program, tenant string) {
 			ApplicationProperties: map[string]any{"tenant": tenant},
 		})
 	}
+
 	env.WaitUntilSettled(time.Minute)
 	require.Empty(t, env.DeadLetters())
 

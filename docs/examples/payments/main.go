@@ -1,5 +1,5 @@
-// Command shop-payments is a complete program around a handler of its own: each payment becomes one document with two ledger
-// entries, all or none. Copy this folder to begin a program.
+// Command shop-payments stores each payment and its two ledger entries in one transaction. Copy
+// this directory to start a new program.
 package main
 
 import (
@@ -12,10 +12,13 @@ var version string
 
 func main() { app.Main(program(payments{accountOpen: accountOpen})) }
 
-// program is what this program is called and what it does.
+// program takes the handler as an argument so that tests can replace its dependencies.
 func program(h worker.Handler) app.Program {
 	return app.Program{
-		Name: "shop-payments", Version: version, Summary: "Book payments with their ledger entries",
-		Handler: h, Types: []string{"payment", "entry"},
+		Name:    "shop-payments",
+		Version: version,
+		Summary: "Book payments with their ledger entries",
+		Handler: h,
+		Types:   []string{"payment", "entry"},
 	}
 }

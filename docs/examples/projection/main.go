@@ -15,8 +15,10 @@ func main() { app.Main(program()) }
 
 func program() app.Program {
 	return app.Program{
-		Name: "projection", Summary: "Keep the newest state of customers",
-		Handler: worker.HandlerFunc(changed), Changes: true,
+		Name:    "projection",
+		Summary: "Keep the newest state of customers",
+		Handler: worker.HandlerFunc(changed),
+		Changes: true,
 	}
 }
 

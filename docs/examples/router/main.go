@@ -1,5 +1,5 @@
-// Command router works on a queue with events of many types, of which two are its own: an order is registered at a carrier and
-// stored, and a refund is stored. Anything else is ignored.
+// Command router handles two of the event types on a queue and ignores the rest. It registers
+// orders with a carrier, and stores orders and refunds.
 package main
 
 import (
@@ -14,7 +14,9 @@ func main() { app.Main(program(register)) }
 
 func program(register func(ctx context.Context, order string) error) app.Program {
 	return app.Program{
-		Name: "router", Summary: "Store orders and refunds", Types: []string{"order", "refund"},
+		Name:    "router",
+		Summary: "Store orders and refunds",
+		Types:   []string{"order", "refund"},
 		Handler: worker.Route(worker.ByProperty("type"), map[string]worker.Handler{
 			"OrderPlaced":   orders{register},
 			"OrderRefunded": worker.HandlerFunc(refund),
@@ -27,8 +29,8 @@ type orders struct {
 	register func(ctx context.Context, order string) error
 }
 
-// Handle implements [worker.Handler]. A message that is delivered again is looked up before its handler is called, so that the
-// carrier is not called again once the order is stored.
+// Handle implements [worker.Handler]. The worker checks the inbox before handling a redelivery, so
+// the carrier is not called again once the order is stored.
 func (h orders) Handle(ctx context.Context, m worker.Message) (worker.Effects, error) {
 	if err := h.register(ctx, m.MessageID); err != nil {
 		return worker.Effects{}, fmt.Errorf("the carrier: %w", err)
@@ -40,5 +42,5 @@ func refund(_ context.Context, m worker.Message) (worker.Effects, error) {
 	return worker.Create(worker.Document{Type: "refund", Content: m.Body}), nil
 }
 
-// register stands for a call of the carrier.
+// register simulates a call to the carrier.
 func register(context.Context, string) error { return nil }

@@ -10,7 +10,7 @@ import (
 func TestProgram_RunsUnderTheDeployedRole(t *testing.T) {
 	t.Parallel()
 	env := apptest.Start(t, nil)
-	p, _ := carrier()
+	p, _ := countingProgram()
 	send(env, "m1", "OrderPlaced")
 	send(env, "m2", "OrderShipped")
 

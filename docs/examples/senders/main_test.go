@@ -32,6 +32,7 @@ func process(t *testing.T, env *apptest.Env, p app.Program) (reasons []string) {
 
 func TestNServiceBus_NewAssemblyVersionIsDuplicate(t *testing.T) {
 	t.Parallel()
+
 	env := apptest.Start(t, nil)
 	for i, types := range []any{
 		"Shop.OrderPlaced, Shop, Version=1.0.0.0",
@@ -39,9 +40,12 @@ func TestNServiceBus_NewAssemblyVersionIsDuplicate(t *testing.T) {
 		int32(7),
 	} {
 		env.SendMessages(&azservicebus.Message{
-			MessageID:             new(fmt.Sprint("transport-", i)),
-			Body:                  []byte("\ufeff" + `{"sku":"chair"}`),
-			ApplicationProperties: map[string]any{"NServiceBus.MessageId": "1", "NServiceBus.EnclosedMessageTypes": types},
+			MessageID: new(fmt.Sprint("transport-", i)),
+			Body:      []byte("\ufeff" + `{"sku":"chair"}`),
+			ApplicationProperties: map[string]any{
+				"NServiceBus.MessageId":            "1",
+				"NServiceBus.EnclosedMessageTypes": types,
+			},
 		})
 	}
 
@@ -61,6 +65,7 @@ func TestMassTransit_ComparesMessageAndType(t *testing.T) {
 		Body:                  []byte(`{"sku":"chair"}`),
 		ApplicationProperties: map[string]any{"MT-MessageType": placed},
 	})
+
 	env.Send("1", fmt.Sprintf(envelope, 3, placed, "desk"))
 	env.Send("1", fmt.Sprintf(envelope, 4, "urn:message:Shop:RushOrderPlaced", "chair"))
 	env.Send("2", `{"sku":"chair"}`)

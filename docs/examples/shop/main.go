@@ -1,4 +1,5 @@
-// Command shop consumes two queues in one process: orders and payments, each with a handler of its own.
+// Command shop consumes an orders queue and a payments queue in one process, with separate
+// handlers.
 package main
 
 import (

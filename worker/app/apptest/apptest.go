@@ -3,7 +3,7 @@
 //
 //	func TestMain(m *testing.M) { apptest.Main(m, program()) }
 //
-//	func TestPaymentsAreBookedOnce(t *testing.T) {
+//	func TestPayments_BookedOnce(t *testing.T) {
 //		env := apptest.Start(t, nil, "WORKER_PARTITION=property:orderId")
 //		worker := env.Work(program())
 //		env.Send("pay-1", `{"amount":40}`)
@@ -24,6 +24,7 @@ import (
 
 	"github.com/orderworker/orderworker/testenv"
 	"github.com/orderworker/orderworker/worker/app"
+	"github.com/orderworker/orderworker/worker/internal/replica"
 	"github.com/orderworker/orderworker/worker/workertest"
 )
 
@@ -42,10 +43,12 @@ func Start(t workertest.TB, adjust func(*testenv.Options), settings ...string) *
 	if adjust == nil {
 		adjust = func(*testenv.Options) {}
 	}
+
 	e := &Env{Env: workertest.Start(t, adjust), t: t}
 	if _, err := e.Services.Serve(t.Context(), testenv.Addresses{}); err != nil {
 		t.Fatalf("apptest: %v", err)
 	}
+
 	e.environ = append(e.Services.Environ(), "WORKER_HEALTH_ADDRESS=off", "WORKER_RETRY_SPREAD=1s")
 	e.environ = append(e.environ, settings...)
 	return e
@@ -64,9 +67,10 @@ func (e *Env) Document(id string, v any) {
 	e.t.Helper()
 	d, found := e.Services.Account.Document(e.Services.Database, e.Services.Container, id)
 	if !found {
-		e.t.Fatalf("apptest: document %q is not stored. Stored are %v", id, e.Services.Stored())
+		e.t.Fatalf("apptest: document %q not found; stored IDs: %v", id, e.Services.Stored())
 		return
 	}
+
 	if err := json.Unmarshal([]byte(d.Body), v); err != nil {
 		e.t.Fatalf("apptest: document %q: %v", id, err)
 	}
@@ -84,7 +88,7 @@ func (e *Env) Run(p app.Program, args ...string) string {
 
 // commandDelay exceeds the replica lag that workertest sets. Operator commands read from replicas,
 // and a test, unlike an operator, would otherwise outrun replication.
-const commandDelay = 25 * time.Millisecond
+const commandDelay = replica.Lag + 5*time.Millisecond
 
 // Command executes a command with the given standard input, and returns its exit code and output.
 func (e *Env) Command(p app.Program, stdin string, args ...string) (code int, stdout, stderr string) {
@@ -112,7 +116,7 @@ type Worker struct {
 	t              workertest.TB
 	cancel         context.CancelFunc
 	stdout, stderr bytes.Buffer
-	ended          chan int
+	exitCode       chan int
 	stopped        bool
 }
 
@@ -121,9 +125,10 @@ type Worker struct {
 func (e *Env) Work(p app.Program, flags ...string) *Worker {
 	e.t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(e.t.Context()))
-	w := &Worker{t: e.t, cancel: cancel, ended: make(chan int, 1)}
+	w := &Worker{t: e.t, cancel: cancel, exitCode: make(chan int, 1)}
+
 	process := e.process(append([]string{"run"}, flags...), &w.stdout, &w.stderr)
-	go func() { w.ended <- app.Run(ctx, p, process) }()
+	go func() { w.exitCode <- app.Run(ctx, p, process) }()
 	e.t.Cleanup(func() { w.Stop() })
 	return w
 }
@@ -132,12 +137,14 @@ func (e *Env) Work(p app.Program, flags ...string) *Worker {
 // such as "created".
 func (w *Worker) Stop() map[string]int {
 	w.t.Helper()
-	if w.cancel(); !w.stopped {
+	w.cancel()
+	if !w.stopped {
 		w.stopped = true
-		if code := <-w.ended; code != 0 {
+		if code := <-w.exitCode; code != 0 {
 			w.t.Errorf("apptest: the worker exited with %d\n%s\n%s", code, &w.stdout, &w.stderr)
 		}
 	}
+
 	return counts(w.stdout.Bytes())
 }
 

@@ -40,7 +40,7 @@ func (e *Env) Spawn() *Child {
 
 	go func() {
 		defer close(c.done)
-		_ = c.cmd.Wait() // it is killed
+		_ = c.cmd.Wait() // a killed process always reports an error
 	}()
 	e.t.Cleanup(func() {
 		c.Kill()
@@ -51,7 +51,7 @@ func (e *Env) Spawn() *Child {
 
 // Kill kills the process as SIGKILL does. It does not wait, so an injected fault can call it.
 func (c *Child) Kill() {
-	c.kill.Do(func() { _ = c.cmd.Process.Kill() }) // the only error is that it has ended
+	c.kill.Do(func() { _ = c.cmd.Process.Kill() }) // fails only if the process has exited
 }
 
 // Done is closed when the process has ended.

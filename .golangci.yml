@@ -71,7 +71,7 @@ linters:
         text: os\.Exit
       - path: _test\.go
         linters: [errcheck, bodyclose, revive]
-      - path: (cmd|docs/examples)/[a-z]+/main\.go|worker/app/app\.go|worker/app/apptest/killed\.go
+      - path: (cmd|docs/examples)/[a-z]+/main\.go|worker/app/app\.go|worker/app/apptest/child\.go
         linters: [forbidigo]
         text: os\.Exit
 formatters:

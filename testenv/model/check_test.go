@@ -435,6 +435,23 @@ func (c *checker) healthy(t trace) bool {
 	})
 }
 
+// completionBlockedUntil returns how long a failed background completion may delay a committed
+// message. It is repeated when the session is next accepted, and a later message that waits for a
+// retry keeps the session until then.
+func (c *checker) completionBlockedUntil(t trace) (until time.Duration) {
+	if !c.sessions || !c.brokerFaults || t.outcome != completed {
+		return 0
+	}
+
+	for _, later := range c.traces[t.number:] {
+		if later.session == t.session && (later.Failure != "" || !c.healthy(later)) {
+			until = max(until, later.settledAt)
+		}
+	}
+
+	return until
+}
+
 // checkLiveness checks that every message is settled, and a healthy one soon after nothing that it
 // depends on is in its way.
 func (c *checker) checkLiveness() {
@@ -459,6 +476,7 @@ func (c *checker) checkLiveness() {
 			}
 		}
 
+		ready = max(ready, c.completionBlockedUntil(t))
 		if c.healthy(t) && t.settledAt > ready+bound {
 			c.report("held up", "%v was ready at %v and settled at %v", t.message, ready, t.settledAt)
 		}

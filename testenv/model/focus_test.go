@@ -67,9 +67,11 @@ func (d dice) focusOnSessionOrder(s *scenario) {
 		s.messages[i].key = s.messages[i-1].key
 	}
 
+	slowFailure := fault.Reject("com.microsoft:server-busy")
+	slowFailure.Delay = 300 * time.Millisecond // long enough for the next message to commit
 	s.extraFaults = []fault.Choice{
 		{Op: history.ExecuteBatch, Phase: fault.Before, Probability: 0.1, Action: fault.Wait(burstEvery)},
-		{Op: history.Complete, Phase: fault.Before, Probability: 0.2, Action: fault.Reject("com.microsoft:server-busy")},
+		{Op: history.Complete, Phase: fault.Before, Probability: 0.2, Action: slowFailure},
 	}
 }
 
@@ -90,11 +92,12 @@ func (d dice) focusOnExternalCalls(s *scenario) {
 // focusOnHotDocument has every route read one document that another service keeps changing. Slow
 // responses let it change, and the next message arrive, before a replica learns of its own commit.
 func (d dice) focusOnHotDocument(s *scenario) {
-	const slow = 200 * time.Millisecond
+	const slow = 100 * time.Millisecond
 
 	s.claims = false
 	s.intervene = false
 	s.defaultTTL = false
+	s.lookFirst = false
 	s.partitions = 1
 	s.replicas = oneOf(d, 1, 1, 2)
 	s.concurrency = 4
@@ -110,14 +113,13 @@ func (d dice) focusOnHotDocument(s *scenario) {
 		s.routes[i] = r
 	}
 
-	at := time.Second
-	for _, m := range s.messages {
-		at += d.duration(2 * slow)
-		s.incidents = append(s.incidents, incident{at: at, kind: foreignWrite, id: hot})
-		m.at = at + time.Millisecond
+	// The second message of a pair arrives while the first awaits the response to its commit.
+	for i, m := range s.messages {
+		m.at = time.Duration(1+i/2)*time.Second + time.Duration(i%2)*slow*3/2 + d.duration(slow/2)
+		s.incidents = append(s.incidents, incident{at: m.at - time.Millisecond, kind: foreignWrite, id: hot})
 	}
 
 	s.extraFaults = []fault.Choice{
-		{Op: history.ExecuteBatch, Phase: fault.After, Probability: 0.4, Action: fault.Wait(slow)},
+		{Op: history.ExecuteBatch, Phase: fault.After, Probability: 0.9, Action: fault.Wait(slow)},
 	}
 }

@@ -68,7 +68,7 @@ func TestNothingOfAnIdentityEndpointsReplyIsLogged(t *testing.T) {
 	w.HealthHandler().ServeHTTP(rec, httptest.NewRequest(http.MethodGet, "/readyz", nil))
 	stop()
 	require.NoError(t, <-done)
-	require.Contains(t, said, "gets no token")
+	require.Contains(t, said, "cannot acquire a token")
 	require.Contains(t, said, "503")
 	require.NotContains(t, said, "Data Receiver", "a role is not the cause")
 	for _, text := range []string{said, rec.Body.String(), logs.String()} {
@@ -76,5 +76,5 @@ func TestNothingOfAnIdentityEndpointsReplyIsLogged(t *testing.T) {
 		require.NotContains(t, text, "line one")
 	}
 
-	require.Contains(t, logs.String(), "gets no token")
+	require.Contains(t, logs.String(), "cannot acquire a token")
 }

@@ -1,13 +1,11 @@
-// Command devenv runs the embedded Service Bus and Cosmos DB on this machine, and shows what the
-// worker does on them.
+// Command devenv runs the embedded Service Bus and Cosmos DB emulators for local development.
 //
-// Without a command it serves the environment on the ports of Microsoft's emulators until Ctrl-C.
-// The command demo sends a small stream of orders through the real worker and shows what became of
-// each; torture kills and breaks real workers for a while and then checks every promise. Nothing
-// here is part of what goes into production.
+// Without a subcommand, it serves on the ports of Microsoft's emulators until Ctrl-C. The demo
+// subcommand sends sample orders through the real worker and prints each outcome. The torture
+// subcommand kills real workers and injects faults, then verifies every guarantee. None of this
+// runs in production.
 //
-// Exit codes: 0 when all is as it should be, 1 when something failed or a promise was broken, 2 for
-// a wrong command.
+// Exit codes: 0 for success, 1 for a failure or a violated guarantee, 2 for invalid usage.
 package main
 
 import (

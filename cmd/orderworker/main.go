@@ -1,5 +1,5 @@
-// Command orderworker turns the messages of an Azure Service Bus queue into documents in Azure
-// Cosmos DB, each once, and helps people with those that it had to dead-letter.
+// Command orderworker commits each message from an Azure Service Bus queue once to Azure Cosmos DB,
+// and provides commands for resolving dead letters.
 package main
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/orderworker/orderworker/worker/app"
 )
 
-// version is set by the linker when an image is built, where there is no repository to ask.
+// version is set by the linker in image builds, which have no VCS information.
 var version string
 
 func main() {

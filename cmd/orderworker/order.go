@@ -8,12 +8,11 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// order is the handler of this worker, and the file to change when you adopt it: it says which
-// documents a message stands for. It must not do anything else, since it may run twice for one
-// message and only one run gets its documents committed.
+// order returns the documents for a message. Replace it with your own handler. It must have no side
+// effects: it may run more than once per message, and only one run is committed.
 //
-// An order is one JSON object. Where it has an array named lines, each line becomes a document of
-// its own in the same logical partition, created together with the order or not at all.
+// An order is one JSON object. Each element of its "lines" array becomes a separate document in the
+// same logical partition, committed atomically with the order.
 func order(_ context.Context, m worker.Message) (worker.Effects, error) {
 	lines, err := orderLines(m.Body)
 	if err != nil {
@@ -26,17 +25,15 @@ func order(_ context.Context, m worker.Message) (worker.Effects, error) {
 	return worker.Create(documents...), nil
 }
 
-// orderTypes are the types of the documents that the handler returns. A container that cannot hold
-// them is refused at the start.
+// orderTypes lists the handler's document types. Startup fails if the container cannot hold them.
 var orderTypes = [...]string{"order", "line"}
 
-// orderLines returns the lines when every one of them is an object. Any other array, and a member
-// named lines that is no array, stays in the order alone: what it means is the sender's business. A
-// map, and not a struct, since the fields of a struct match a member such as Lines too.
+// orderLines returns the "lines" member if it is an array of objects. Any other value stays in the
+// order, uninterpreted. It decodes into a map because a struct field would also match "Lines".
 func orderLines(body []byte) ([]json.RawMessage, error) {
 	var order map[string]json.RawMessage
 	if err := json.Unmarshal(body, &order); err != nil {
-		return nil, fmt.Errorf("the order cannot be read: %w", err)
+		return nil, fmt.Errorf("decode order: %w", err)
 	}
 
 	raw := order["lines"]
@@ -46,7 +43,7 @@ func orderLines(body []byte) ([]json.RawMessage, error) {
 
 	var lines []json.RawMessage
 	if err := json.Unmarshal(raw, &lines); err != nil {
-		return nil, fmt.Errorf("the lines of the order cannot be read: %w", err)
+		return nil, fmt.Errorf("decode order lines: %w", err)
 	}
 
 	for _, line := range lines {

@@ -1,8 +1,9 @@
-// Command shop is the program that torture runs beside orderworker: its messages create and change
-// documents in every way. Run it with WORKER_PARTITION=property:entity. With SHOP_SENDS=true it
-// sends messages to the queue deliveries and the topic events. With SHOP_PROVIDER it claims
-// messages, and charges for orders at that URL; with SHOP_ASKS=true it asks there what became of an
-// earlier attempt.
+// Command shop exercises every kind of effect. The torture test runs it next to orderworker. It
+// needs WORKER_PARTITION=property:entity, and has these options:
+//
+//   - SHOP_SENDS=true sends messages to the queue "deliveries" and the topic "events".
+//   - SHOP_PROVIDER=URL claims messages and charges orders at that payment provider.
+//   - SHOP_ASKS=true queries the provider for the outcome of an interrupted attempt.
 package main
 
 import (
@@ -26,7 +27,7 @@ func main() {
 	app.Main(
 		app.Program{
 			Name:    "shop",
-			Summary: "Create and change documents in every way",
+			Summary: "Test program that exercises every kind of effect",
 			Handler: shop.Handler(o),
 			Types:   []string{"order", "line"},
 			Changes: true,

@@ -1,8 +1,7 @@
-// Package backoff spaces retries: an exponential bound with full jitter, and a sleep that ends with
-// its context.
+// Package backoff provides exponential backoff with full jitter, and a cancellable sleep.
 //
-// With full jitter, each wait is drawn evenly below its bound. That spreads the retries of many
-// processes more evenly than a fixed wait with a small variation does:
+// Full jitter draws each delay uniformly from zero to its bound. This spreads the retries of many
+// processes better than a fixed delay with a small jitter:
 // https://aws.amazon.com/blogs/architecture/exponential-backoff-and-jitter/.
 package backoff
 
@@ -12,11 +11,11 @@ import (
 	"time"
 )
 
-// A Policy is an exponential backoff. It is a value without state, safe for concurrent use.
+// A Policy is an exponential backoff. It is stateless and safe for concurrent use.
 type Policy struct {
-	// Base bounds the first wait, and each further bound is twice the one before.
+	// Base is the upper bound of the first delay. It doubles with each retry.
 	Base time.Duration
-	// Max bounds the bounds.
+	// Max caps the bound.
 	Max time.Duration
 	// Floor is added to each wait.
 	Floor time.Duration
@@ -31,7 +30,7 @@ func (p Policy) Bound(n int) time.Duration {
 	return min(bound, p.Max)
 }
 
-// Wait returns the wait before retry n, where the first is 0.
+// Wait returns the delay before retry n, counted from 0.
 func (p Policy) Wait(n int) time.Duration {
 	bound := p.Bound(n)
 	if bound <= 0 {
@@ -40,7 +39,7 @@ func (p Policy) Wait(n int) time.Duration {
 	return p.Floor + rand.N(bound) + 1
 }
 
-// Sleep waits for d and reports whether it did: false means that ctx ended first.
+// Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool { return SleepUnless(ctx, nil, d) }
 
 // SleepUnless is Sleep that also ends when stop is closed.

@@ -254,8 +254,8 @@ func TestDecode_ExplainsGzipErrors(t *testing.T) {
 	_, refusal = body.Decode(labelled(data(packed(t, gz)), "Content-Encoding", "gzip"), body.Options{})
 	require.Contains(t, refusal.Detail, "gzip within gzip: the sender must compress it once")
 	for _, tt := range []struct{ name, body, says string }{
-		{"never packed", `{"a":1}`, "begin like JSON"},
-		{"cut", gz[:len(gz)-1], "cut, damaged or followed"},
+		{"never packed", `{"a":1}`, "look like uncompressed JSON"},
+		{"cut", gz[:len(gz)-1], "truncated, corrupt or followed"},
 		{"in base64", "H4sIAAAAAAAA", "gzip in base64"},
 		{"in the form of zlib", "\x78\x9cabc", "zlib"},
 		{"something else", "hello", "and nothing else. The sender"},

@@ -134,8 +134,7 @@ func section(m *azservicebus.ReceivedMessage) ([]byte, *reason.Refusal) {
 
 	return nil, reason.Refuse(
 		reason.UnsupportedBody,
-		"The body is of the kind %s. Only data sections and AMQP values of text or binary "+
-			"carry a body here. The sender must send its content as one data section.",
+		"The body has the AMQP type %s. Only data sections and string or binary values are supported. The sender must send its content as one data section.",
 		kind,
 	)
 }

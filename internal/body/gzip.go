@@ -14,8 +14,9 @@ import (
 // identityEncodings lists the encodings that need no decoding; a star matches any suffix. It
 // includes character sets, which Celery and others put in content-encoding. The body is validated
 // as UTF-8 regardless.
-const identityEncodings = "identity none 7bit 8bit binary ascii us-ascii* ansi ansi_x3* unicode unicodefffe utf-* utf_* utf8* utf16* utf32* " +
-	"iso-8859-* iso8859* iso_8859* iso-2022-* latin* windows-* cp125* cp437* cp85* cp86* cp93* ibm* koi8* euc-* ucs-* x-mac-* ks_c_* " +
+const identityEncodings = "identity none 7bit 8bit binary ascii us-ascii* ansi ansi_x3* unicode unicodefffe " +
+	"utf-* utf_* utf8* utf16* utf32* iso-8859-* iso8859* iso_8859* iso-2022-* latin* windows-* " +
+	"cp125* cp437* cp85* cp86* cp93* ibm* koi8* euc-* ucs-* x-mac-* ks_c_* " +
 	"gb2312 gbk gb18030 hz-gb-2312 macintosh big5 big5-hkscs sjis shift_jis shift-jis tis-620"
 
 // isIdentity reports whether a lower-case content coding needs no decoding.
@@ -69,8 +70,7 @@ func (d *Decoded) decompress(labels []any, o Options) *reason.Refusal {
 	if err != nil {
 		return reason.Refuse(
 			reason.InvalidCompression,
-			"The message says that its body is gzip, but its %d bytes are not one or several "+
-				"complete gzip members and nothing else%s. The sender must correct the body or the label.",
+			"The body is declared as gzip, but its %d bytes are not a valid gzip stream%s. The sender must correct the body or the content encoding.",
 			len(d.Bytes),
 			gzipHint(d.Bytes),
 		)
@@ -78,7 +78,7 @@ func (d *Decoded) decompress(labels []any, o Options) *reason.Refusal {
 	if len(content) > o.MaxBytes {
 		return reason.Refuse(
 			reason.TooLarge,
-			"The body of %d bytes unpacks to more than %d. The sender must send less, or a reference "+
+			"The body of %d bytes decompresses to more than %d. The sender must send less, or a reference "+
 				"to the content.",
 			len(d.Bytes),
 			o.MaxBytes,
@@ -93,11 +93,11 @@ func (d *Decoded) decompress(labels []any, o Options) *reason.Refusal {
 func gzipHint(data []byte) string {
 	switch form := sniffFormat(data); {
 	case form == "gzip":
-		return ": they begin like gzip, and are cut, damaged or followed by something"
+		return ": the stream is truncated, corrupt or followed by other data"
 	case form != "":
-		return ": they begin like " + form
+		return ": they look like " + form
 	case bytes.IndexByte([]byte("{[\xef"), data[0]) >= 0:
-		return ": they begin like JSON that was unpacked on the way or never packed"
+		return ": they look like uncompressed JSON"
 	}
 	return ""
 }

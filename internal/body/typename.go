@@ -20,7 +20,7 @@ func TypeName(v any) string {
 		return "uuid"
 	case amqp.Symbol:
 		return "symbol"
-	case interface{ AMQPType() string }: // of a type that the client library cannot decode
+	case interface{ AMQPType() string }: // a type that the client library cannot decode
 		return v.AMQPType()
 	case []any:
 		return "list"

@@ -30,9 +30,9 @@ func notUTF8(text []byte, gunzipped bool) *reason.Refusal {
 	case gunzipped && form == "gzip":
 		hint = "It is gzip within gzip: the sender must compress it once"
 	case form == "gzip":
-		hint = "It begins like gzip: the sender must set the application property Content-Encoding to gzip"
+		hint = "It looks like gzip: the sender must set the application property Content-Encoding to gzip"
 	case form != "":
-		hint = "It begins like " + form + ": the sender must send text, or gzip with the application property Content-Encoding"
+		hint = "It looks like " + form + ": the sender must send text, or gzip with the application property Content-Encoding"
 	}
 
 	return reason.Refuse(reason.InvalidUTF8, "The body is not UTF-8 text (offset %d of %d). %s.",
@@ -55,19 +55,19 @@ func sniffFormat(data []byte) string {
 // wideEncoding detects UTF-16 and UTF-32 by a byte order mark or a zero-padded ASCII character. The
 // latter is valid UTF-8, so validation alone would miss it.
 func wideEncoding(text []byte) string {
-	beginning := ""
+	prefix := ""
 	for _, c := range text[:min(4, len(text))] {
 		switch {
 		case c == 0:
-			beginning += "0"
+			prefix += "0"
 		case c == 0xFE:
-			beginning += "E"
+			prefix += "E"
 		case c == 0xFF:
-			beginning += "F"
+			prefix += "F"
 		case ' ' <= c && c < 0x7F, c == '\t', c == '\r', c == '\n':
-			beginning += "a"
+			prefix += "a"
 		default:
-			beginning += "?"
+			prefix += "?"
 		}
 	}
 
@@ -77,7 +77,7 @@ func wideEncoding(text []byte) string {
 		{"a000", "UTF-32 (little endian, without a byte order mark)"}, {"000a", "UTF-32 (big endian, without a byte order mark)"},
 		{"a0", "UTF-16 (little endian, without a byte order mark)"}, {"0a", "UTF-16 (big endian, without a byte order mark)"},
 	} {
-		if strings.HasPrefix(beginning, encoding.begins) {
+		if strings.HasPrefix(prefix, encoding.begins) {
 			return encoding.name
 		}
 	}

@@ -35,8 +35,8 @@ func Of(err error) Fault {
 	if !ok {
 		return ofCause(err)
 	}
-	if e.Code == azservicebus.CodeConnectionLost { // whatever the client has no better code for
-		if f := ofCause(hidden(e)); f != Unknown && f != Canceled {
+	if e.Code == azservicebus.CodeConnectionLost { // the SDK's catch-all code
+		if f := ofCause(sdkCause(e)); f != Unknown && f != Canceled {
 			return f
 		}
 		return Connection
@@ -51,9 +51,9 @@ func Of(err error) Fault {
 	}[e.Code], Unknown)
 }
 
-// ofCause classifies an error that is none of azservicebus itself.
+// ofCause classifies an error that is not an [azservicebus.Error].
 func ofCause(err error) Fault {
-	if e := remote(err); e != nil {
+	if e := remoteError(err); e != nil {
 		return ofCondition(e.Condition)
 	}
 	if e, ok := errors.AsType[rpcError](err); ok {
@@ -125,17 +125,17 @@ func ofStatus(status int) Fault {
 	}[status], Unknown)
 }
 
-// remote returns the broker's error from a link, session, connection or disposition, or nil.
-func remote(err error) *amqp.Error {
+// remoteError returns the broker's error from a link, session, connection or disposition, or nil.
+func remoteError(err error) *amqp.Error {
 	e, _ := errors.AsType[*amqp.Error](err)
 	return e
 }
 
-// Cause returns the error behind an [azservicebus.Error], for errors.Is and errors.As, and any
-// other error as it is.
+// Cause unwraps an [azservicebus.Error] for errors.Is and errors.As. It returns any other error
+// unchanged.
 func Cause(err error) error {
 	if e, ok := errors.AsType[*azservicebus.Error](err); ok {
-		if inner := hidden(e); inner != nil {
+		if inner := sdkCause(e); inner != nil {
 			return inner
 		}
 	}
@@ -148,11 +148,11 @@ func LinkEnded(err error) bool {
 	return ended
 }
 
-// hidden returns the unexported cause of an azservicebus.Error, or nil. The type has no Unwrap or
+// sdkCause returns the unexported cause of an azservicebus.Error, or nil. The type has no Unwrap or
 // accessor (sdk/messaging/azservicebus/internal/exported/error.go, v1.11.0), so broker, TLS and DNS
 // errors could otherwise only be guessed from strings. A test checks this against the SDK version
 // in use.
-func hidden(e *azservicebus.Error) error {
+func sdkCause(e *azservicebus.Error) error {
 	f := reflect.ValueOf(e).Elem().FieldByName("innerErr")
 	if !f.IsValid() || f.Type() != reflect.TypeFor[error]() {
 		return nil

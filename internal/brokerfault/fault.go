@@ -8,21 +8,21 @@ type Fault int
 // The faults.
 const (
 	None         Fault = iota
-	LockLost           // the lock of the message is lost
-	Closed             // we closed the receiver
-	Canceled           // the context of the call ended
-	Connection         // the broker does not answer: name, network, TLS, or a connection lost without a word
-	Broken             // the broker answered, and ended or refused the link, session or connection for a reason of its own
-	Throttled          // the broker asks for patience
-	NoToken            // the identity got no token, so that the broker was not asked
-	Unauthorized       // the identity lacks the right, its token is not valid, or its address is not allowed
-	NotFound           // there is no such queue
-	Disabled           // the queue is disabled
-	NotAllowed         // the queue does not take such a receiver, such as one without a session where sessions are required
-	Quota              // a limit of the namespace or of the queue is reached
-	TooLarge           // what was sent is too large
-	Stuck              // the call did not return. For callers that bound their calls; Of never returns it
-	Panic              // the call panicked. For callers that recover; Of never returns it
+	LockLost           // the message lock is lost
+	Closed             // the receiver was closed locally
+	Canceled           // the call's context ended
+	Connection         // no response: a DNS, network or TLS failure, or a dropped connection
+	Broken             // the broker closed or rejected the link, session or connection
+	Throttled          // the broker is throttling requests
+	NoToken            // token acquisition failed, so no request was sent
+	Unauthorized       // a missing permission, an invalid token or a blocked address
+	NotFound           // the entity does not exist
+	Disabled           // the entity is disabled
+	NotAllowed         // wrong kind of receiver, such as a plain one on a session queue
+	Quota              // a namespace or entity quota is exceeded
+	TooLarge           // the message is too large
+	Stuck              // the call hung; set by callers, never returned by Of
+	Panic              // the call panicked; set by callers, never returned by Of
 	Unknown            // anything else
 )
 
@@ -30,52 +30,50 @@ const (
 func (f Fault) Advice() string {
 	switch f {
 	case NoToken:
-		return "the identity gets no token. Check that an identity is assigned and can sign in; neither a role on the queue nor the network of the namespace is the cause"
+		return "cannot acquire a token. Check that an identity is assigned and can sign in; queue roles and namespace network rules are not the cause"
 	case Unauthorized:
-		return "the broker refuses access to the queue. Give the identity the role Azure Service Bus Data Receiver on it (a new role can take minutes to arrive), " +
-			"and check that the firewall of the namespace or its private endpoint lets this address in"
+		return "access to the queue is denied. Assign the identity the role Azure Service Bus Data Receiver on it (this can take minutes to propagate), and check that the namespace firewall or private endpoint allows this address"
 	case NotFound:
-		return "there is no such queue or subscription. Create it, or correct its name or the namespace; a worker that runs waits for it and goes on by itself"
+		return "there is no such queue or subscription. Create it, or correct its name or the namespace; a running worker resumes automatically"
 	case Disabled:
 		return "the queue is disabled. Set its status to Active"
 	case NotAllowed:
-		return "the queue refuses this receiver. A queue that requires sessions needs SERVICEBUS_SESSIONS=true, and no other queue may have it. One that forwards its messages cannot be used, nor can a topic"
+		return "the queue rejects this receiver. Set SERVICEBUS_SESSIONS=true if, and only if, it requires sessions. Topics and auto-forwarding queues cannot be received from"
 	case Quota:
-		return "a limit of the namespace is reached. Look for dead letters that fill it and for receivers that are never closed"
+		return "a namespace quota is exceeded. Check for accumulated dead letters and leaked receivers"
 	case Throttled:
-		return "the broker asks for patience. The namespace may be too small for its load"
+		return "the broker is throttling requests. The namespace may be too small for its load"
 	case Connection, Closed, Canceled:
 		return "the broker cannot be reached. Check its address, the network, firewall or private endpoint, and the status of the namespace"
 	case Broken:
-		return "the broker answers and ends the connection. Look at the health and the metrics of the namespace"
+		return "the broker closed the connection. Check the namespace's health and metrics"
 	case Stuck:
-		return "a call of the broker's client does not return. It is abandoned and the connection is replaced"
+		return "a Service Bus SDK call hung. The call is abandoned and the connection is replaced"
 	case Panic:
-		return "the broker's client panicked over a message. Messages are received one at a time to isolate it; the broker dead-letters it in the end"
+		return "the Service Bus SDK panicked on a message. Messages are received one at a time to isolate it until the broker dead-letters it"
 	}
 
-	return "the broker answers with an unexpected error"
+	return "the broker returned an unexpected error"
 }
 
 // OfMessage reports whether a send failure is specific to the message.
 func (f Fault) OfMessage() bool { return f == NotAllowed || f == TooLarge }
 
-// SendingAdvice is [Fault.Advice] for a queue or topic that messages are sent to.
+// SendingAdvice is [Fault.Advice] for a destination.
 func (f Fault) SendingAdvice() string {
 	switch f {
 	case Unauthorized:
-		return "it refuses access. Give the identity the role Azure Service Bus Data Sender on it (a new role can take minutes to arrive), " +
-			"and check that the firewall of the namespace or its private endpoint lets this address in"
+		return "access is denied. Assign the identity the role Azure Service Bus Data Sender on it (this can take minutes to propagate), and check that the namespace firewall or private endpoint allows this address"
 	case NotFound:
 		return "there is no such queue or topic. Create it, or correct its name or the namespace"
 	case Disabled:
 		return "it is disabled. Set its status to Active"
 	case NotAllowed:
-		return "it refuses the message. One that requires sessions takes only messages with a session id"
+		return "it rejects the message. If it requires sessions, set a session id"
 	case Quota:
-		return "it is full, or another limit of the namespace is reached. Look for what fills it: dead letters count, too"
+		return "it is full, or a namespace quota is exceeded. Check its size, which includes dead letters"
 	case TooLarge:
-		return "the message is larger than it takes. Send large content by reference, or set WORKER_MESSAGE_MAX_BYTES to what it takes"
+		return "the message exceeds its size limit. Send large content by reference, or set WORKER_MESSAGE_MAX_BYTES to that limit"
 	}
 
 	return f.Advice()

@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	maxSaid = 300
-	maxText = 1000
+	maxResponse = 300
+	maxText     = 1000
 )
 
 // Said returns the broker's response on one line of up to about 300 bytes, condition or status
 // first, without per-request IDs. It returns "" if err has no response.
 func Said(err error) string {
 	err = Cause(err)
-	if e := remote(err); e != nil {
-		return oneLine(strings.TrimSuffix(string(e.Condition)+": "+sentence(e.Description), ": "), maxSaid)
+	if e := remoteError(err); e != nil {
+		return oneLine(strings.TrimSuffix(string(e.Condition)+": "+stripIDs(e.Description), ": "), maxResponse)
 	}
 	if e, ok := errors.AsType[rpcError](err); ok {
-		return oneLine(strings.TrimSuffix(fmt.Sprintf("%d: %s", e.RPCCode(), sentence(description(e))), ": "), maxSaid)
+		return oneLine(strings.TrimSuffix(fmt.Sprintf("%d: %s", e.RPCCode(), stripIDs(description(e))), ": "), maxResponse)
 	}
 	return ""
 }
@@ -36,8 +36,8 @@ func Text(err error) string {
 	if err == nil {
 		return ""
 	}
-	if said := Said(err); said != "" {
-		return said
+	if response := Said(err); response != "" {
+		return response
 	}
 	if cause := Cause(err); tokenerror.Is(cause) {
 		return oneLine(tokenerror.Text(cause), maxText)
@@ -46,7 +46,7 @@ func Text(err error) string {
 	return oneLine(tokenerror.Redact(first), maxText) // a custom credential's error has no marker
 }
 
-// Readable returns err with [Text] as its text, for errors that are logged. Nil stays nil.
+// Readable wraps err for logging, with [Text] as its message. It returns nil for nil.
 func Readable(err error) error {
 	if err == nil {
 		return nil
@@ -60,12 +60,12 @@ func (e *readable) Error() string { return Text(e.cause) }
 func (e *readable) Unwrap() error { return e.cause }
 
 // Explain returns the advice for an error, together with the broker's response.
-func Explain(f Fault, err error) string { return explained(f.Advice(), err) }
+func Explain(f Fault, err error) string { return withResponse(f.Advice(), err) }
 
-// ExplainSending is [Explain] for an error of sending.
-func ExplainSending(err error) string { return explained(Of(err).SendingAdvice(), err) }
+// ExplainSending is [Explain] for a send error.
+func ExplainSending(err error) string { return withResponse(Of(err).SendingAdvice(), err) }
 
-func explained(advice string, err error) string {
+func withResponse(advice string, err error) string {
 	if text := Text(err); text != "" {
 		return advice + ": " + text
 	}
@@ -87,10 +87,10 @@ func description(e rpcError) string {
 	return ""
 }
 
-// sentence strips IDs from a broker description. The broker appends TrackingId, SystemTracker and
+// stripIDs strips IDs from a broker description. The broker appends TrackingId, SystemTracker and
 // Timestamp, or Reference, to most errors. A word with a long run of letters, digits and hyphens is
 // treated as an ID, token or signature.
-func sentence(description string) string {
+func stripIDs(description string) string {
 	for _, mark := range []string{"TrackingId:", "SystemTracker:", "Timestamp:", "Reference:"} {
 		description, _, _ = strings.Cut(description, mark)
 	}
@@ -108,7 +108,7 @@ func sentence(description string) string {
 	return strings.TrimRight(strings.Join(words, " "), " ,;(")
 }
 
-// oneLine returns s without control characters, at most limit bytes, cut at a character.
+// oneLine removes control characters and truncates s to limit bytes at a character boundary.
 func oneLine(s string, limit int) string {
 	s = strings.Join(
 		strings.FieldsFunc(strings.ToValidUTF8(s, "\uFFFD"), func(c rune) bool { return unicode.IsControl(c) }), " ")

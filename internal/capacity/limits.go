@@ -4,20 +4,20 @@ import "time"
 
 // Azure's default quotas and published figures, read on 2026-12-01. Support can raise some.
 const (
-	// Standard throttles beyond 1,000 credits a second and namespace; to send and to receive a
-	// message are one credit each:
+	// Standard throttles above 1,000 credits per second per namespace. A send and a receive cost
+	// one credit each:
 	// https://github.com/MicrosoftDocs/azure-docs/blob/03aad3cabf50945445757f654eb434d4f8b144f4/articles/service-bus-messaging/service-bus-throttling.md
 	creditsPerNamespace = 1_000
-	// Microsoft's benchmark: about 4 MB a second of ingress and of egress for each messaging unit,
-	// with batches and no feature:
+	// Microsoft's benchmark: about 4 MB/s of ingress and of egress per messaging unit, with
+	// batching and no advanced features:
 	// https://github.com/MicrosoftDocs/azure-docs/blob/0088bfa77543e07f8a41771de8db977ddfc62e1d/articles/service-bus-messaging/service-bus-performance-improvements.md
 	megabytesPerMessagingUnit = 4
 	// A namespace has 1, 2, 4, 8 or 16 messaging units:
 	// https://learn.microsoft.com/azure/service-bus-messaging/service-bus-premium-messaging
 	unitsPerNamespace = 16
-	// https://learn.microsoft.com/azure/service-bus-messaging/service-bus-quotas: AMQP connections
-	// of a namespace, and the largest message of the tier Standard. A queue takes 5,000 concurrent
-	// receive requests, more than an app has replicas.
+	// AMQP connections per namespace, and the Standard tier's message size limit. The limit of
+	// 5,000 concurrent receives per queue exceeds an app's replica limit, so it is not modelled:
+	// https://learn.microsoft.com/azure/service-bus-messaging/service-bus-quotas
 	connectionsPerNamespace = 5_000
 	standardMessageBytes    = 256_000
 	// Partition, container, key and transaction limits, and the lowest autoscale maximum per GB
@@ -31,12 +31,12 @@ const (
 	// Throughput of a new serverless container:
 	// https://learn.microsoft.com/azure/cosmos-db/serverless-performance
 	serverlessUnits = 5_000
-	// Autoscale is set in steps of 1,000 request units a second:
+	// Autoscale is set in steps of 1,000 RU/s:
 	// https://learn.microsoft.com/azure/cosmos-db/provision-throughput-autoscale
 	throughputStep = 1_000
-	// https://learn.microsoft.com/azure/container-apps/scale-app: replicas of a revision.
+	// Replicas per revision: https://learn.microsoft.com/azure/container-apps/scale-app
 	replicasPerApp = 1_000
-	// Container Apps gives 2 GiB of memory with each core:
+	// Container Apps allocates 2 GiB of memory per core:
 	// https://learn.microsoft.com/azure/container-apps/containers
 	gigabytesPerCore = 2
 

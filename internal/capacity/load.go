@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// A Tier is a tier of Service Bus.
+// A Tier is a Service Bus pricing tier.
 type Tier string
 
 // The tiers.
@@ -22,7 +22,7 @@ const (
 // A Load describes the traffic and the program that handles it. Outgoing, Claims, Handler, Hottest,
 // Filters and WriteCharge are optional; all other fields must be positive.
 type Load struct {
-	// Rate is the number of messages a second at the peak, and Average that over a month.
+	// Rate is the peak and Average the monthly mean, in messages per second.
 	Rate, Average float64
 	// Size is the body size in bytes. It is split across the documents, and each outgoing message
 	// has the same size.
@@ -31,11 +31,11 @@ type Load struct {
 	Documents, Outgoing int
 	// Claims is true if messages are claimed before the handler runs.
 	Claims bool
-	// Store and Broker are the times of one round trip, and Handler that of the handler.
+	// Store and Broker are round-trip latencies, and Handler is the handler's duration.
 	Store, Broker, Handler time.Duration
-	// CPU is the processor time of one message.
+	// CPU is the CPU time per message.
 	CPU time.Duration
-	// Slots and Cores are those of one replica.
+	// Slots and Cores are per replica.
 	Slots int
 	Cores float64
 	Tier  Tier
@@ -85,8 +85,8 @@ func (l Load) ReplicaRate() (rate float64, by string) {
 // separateRecord reports whether the inbox record is a separate document.
 func (l Load) separateRecord() bool { return l.Claims || l.Outgoing > 0 }
 
-// RequestUnits is the charge of one message that is new. A claim is created and replaced, an outbox
-// document created and deleted.
+// RequestUnits returns the charge for a new message. A claim costs a create and a replace, and an
+// outbox a create and a delete.
 func (l Load) RequestUnits() float64 {
 	share := l.Size / l.Documents
 	units := l.writeCharge(share+firstBytes) + float64(l.Documents-1)*l.writeCharge(share+documentBytes)

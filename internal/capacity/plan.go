@@ -35,7 +35,7 @@ type Plan struct {
 	PerReplica int `json:"messagesPerReplica"`
 	Queues     int `json:"queues"`
 	Namespaces int `json:"namespaces"`
-	// MessagingUnits are of all namespaces together, 0 in the tier Standard.
+	// MessagingUnits is the total across namespaces, or 0 in the Standard tier.
 	MessagingUnits int `json:"messagingUnits,omitempty"`
 	// Throughput is the autoscale maximum in RU/s. StoredGB is the size at full retention.
 	Throughput int      `json:"throughput"`
@@ -201,10 +201,10 @@ func (p *Plan) planStore() {
 	l := p.Load
 	units := l.Rate * l.RequestUnits()
 	p.Partitions = max(count(units, unitsPerPartition*l.Fill), count(p.StoredGB, gigabytesPerPartition*l.Fill))
-	if beside := unitsPerPartition*l.Fill - units*l.Hottest; beside > 0 {
-		p.Partitions = max(p.Partitions, count(units*(1-l.Hottest), beside))
+	if headroom := unitsPerPartition*l.Fill - units*l.Hottest; headroom > 0 {
+		p.Partitions = max(p.Partitions, count(units*(1-l.Hottest), headroom))
 	} else {
-		p.TooHot = units*(1-l.Hottest) > 0 || beside < 0
+		p.TooHot = units*(1-l.Hottest) > 0 || headroom < 0
 	}
 
 	needs := max(units/l.Fill, p.StoredGB*unitsPerGigabyte)
@@ -221,16 +221,16 @@ func (p *Plan) planStore() {
 func count(needs, holds float64) int { return max(1, int(math.Ceil(needs/holds-1e-9))) }
 
 const (
-	// PollInterval is how often the scaler of the templates looks at the queue, and the autoscaler
-	// at the scaler.
+	// PollInterval is how often the templates' scaler polls the queue, and the autoscaler polls the
+	// scaler.
 	PollInterval = 15 * time.Second
-	// replicaStart is how long a replica takes from the decision to its first message, for an image
-	// of this size.
+	// replicaStart is the time from a scaling decision to the new replica's first message, for an
+	// image of this size.
 	replicaStart = 10 * time.Second
 )
 
-// NextReplicas is how far the scaler goes in one step from current to desired: 1, 4, then twice as
-// many as there are. https://learn.microsoft.com/azure/container-apps/scale-app
+// NextReplicas returns the replica count after one scaling step towards desired: 1, 4, then
+// doubling. See https://learn.microsoft.com/azure/container-apps/scale-app.
 func NextReplicas(current, desired int) int {
 	if current == 0 {
 		return min(desired, 1)
@@ -248,8 +248,8 @@ type ScaleOut struct {
 	Backlog float64 `json:"backlog"`
 }
 
-// scaleOut follows the steps of the scalers, one for each queue. The replicas of a step work for
-// one interval before those of the next do.
+// scaleOut simulates one scaler per queue. Each step's replicas run for one interval before the
+// next step's start.
 func (l Load) scaleOut(replicas, queues int) ScaleOut {
 	rate, _ := l.ReplicaRate()
 	first, interval := (PollInterval + replicaStart).Seconds(), PollInterval.Seconds()

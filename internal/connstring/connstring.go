@@ -11,7 +11,7 @@ import (
 
 // A ConnectionString is a parsed connection string. Unknown keys are ignored.
 type ConnectionString struct {
-	// Host is the host of the endpoint, with its port if it names one.
+	// Host is the endpoint's host, with its port if it has one.
 	Host string
 	// KeyName and Key, or Signature, are the credential.
 	KeyName, Key, Signature string
@@ -63,8 +63,7 @@ func (c ConnectionString) Hostname() string {
 	return (&url.URL{Host: c.Host}).Hostname()
 }
 
-// Address is host and port, where the port is that of AMQP with or without TLS unless the endpoint
-// names one.
+// Address returns host:port. The port defaults to that of AMQPS, or of AMQP for an emulator.
 func (c ConnectionString) Address() string {
 	port := (&url.URL{Host: c.Host}).Port()
 	switch {

@@ -49,7 +49,7 @@ func (r *run) act(ctx context.Context, step PlanStep, l *DeadLetter, remove func
 		if a.archive(ctx) {
 			a.finish(ctx)
 		}
-	case a.out.Result != "" || !a.allowed(ctx) || !a.firstOfKey(ctx) || !a.archive(ctx) || !a.intend(ctx):
+	case a.out.Result != "" || !a.allowed(ctx) || !a.firstOfKey(ctx) || !a.archive(ctx) || !a.recordIntent(ctx):
 	case a.effect(ctx):
 		a.finish(ctx)
 	default:
@@ -141,8 +141,8 @@ func (a *attempt) archive(ctx context.Context) bool {
 	return a.stored(err, "The dead letter was kept because it could not be archived")
 }
 
-// intend journals the action before it has any effect.
-func (a *attempt) intend(ctx context.Context) bool {
+// recordIntent journals the action before it has any effect.
+func (a *attempt) recordIntent(ctx context.Context) bool {
 	return a.stored(a.record(ctx, Intended, "", ""), "Nothing was done because the action could not be recorded")
 }
 
@@ -175,7 +175,7 @@ func (a *attempt) effect(ctx context.Context) bool {
 	// A discard has no effect other than the removal.
 	if archive := a.Command.Archive; archive != nil {
 		if err := archive(a.item.DeadLetter); err != nil {
-			return a.setResult(Broken, "Nothing was done, since the message could not be archived: "+err.Error())
+			return a.setResult(Broken, "Nothing was done because the message could not be archived: "+err.Error())
 		}
 	}
 

@@ -81,7 +81,7 @@ func (r *Reviewer) Apply(ctx context.Context, a Application) (Summary, error) {
 		return run.summary, errors.Join(err, run.locks.end(ctx))
 	}
 
-	err := run.groups(ctx)
+	err := run.runBatches(ctx)
 	if endErr := run.locks.end(ctx); err == nil {
 		err = endErr
 	}
@@ -148,8 +148,8 @@ func (r *Reviewer) newRun(a Application) *run {
 	return run
 }
 
-// groups processes the steps batch by batch.
-func (r *run) groups(ctx context.Context) error {
+// runBatches processes the steps batch by batch.
+func (r *run) runBatches(ctx context.Context) error {
 	spent, err := r.survey(ctx)
 	switch {
 	case err != nil || len(r.locks.wanted) == 0:
@@ -173,7 +173,7 @@ func (r *run) groups(ctx context.Context) error {
 		numbers, err := r.locks.next(ctx, r.Pace.Canary[min(size, len(r.Pace.Canary)-1)])
 		failed := r.failed()
 		if len(numbers) > 0 {
-			r.group(ctx, numbers, r.actOnLocked)
+			r.runBatch(ctx, numbers, r.actOnLocked)
 			lastAcquired = time.Now()
 			size++
 		}
@@ -219,7 +219,7 @@ func (r *run) survey(ctx context.Context) (spent int, err error) {
 		}
 	}
 
-	for l, err := range peeked(ctx, r.broker.Peek, from, wanted[len(wanted)-1]) {
+	for l, err := range peekRange(ctx, r.broker.Peek, from, wanted[len(wanted)-1]) {
 		if err != nil {
 			return 0, err
 		}
@@ -261,13 +261,13 @@ func (r *run) survey(ctx context.Context) (spent int, err error) {
 func (r *run) await(ctx context.Context, lastAcquired time.Time) bool {
 	_, err := r.survey(ctx)
 	// Each attempt would cost forwarded dead letters a delivery.
-	patient := time.Since(lastAcquired) < r.Command.Patience && !r.settings.Forwarded
+	keepWaiting := time.Since(lastAcquired) < r.Command.Patience && !r.settings.Forwarded
 	held := slices.Sorted(maps.Keys(r.locks.wanted))
 	switch {
 	case err != nil:
-		return ctx.Err() == nil && patient
-	case patient && len(held) > 0:
-		r.paused(fmt.Sprintf("waiting for %d dead letters that another process has locked", len(held)))
+		return ctx.Err() == nil && keepWaiting
+	case keepWaiting && len(held) > 0:
+		r.reportPause(fmt.Sprintf("waiting for %d dead letters that another process has locked", len(held)))
 		r.locks.startOver(ctx)
 		return true
 	}
@@ -335,9 +335,10 @@ func (r *run) stopReason() string {
 	return fmt.Sprintf("%d failed", r.failed())
 }
 
-// group processes one batch concurrently. Messages with the same key run in sequence order, so the
-// first version is stored. Messages cut off by cancellation or the failure limit get no outcome.
-func (r *run) group(ctx context.Context, numbers []int64, one func(context.Context, int64) Outcome) {
+// runBatch processes one batch concurrently. Messages with the same key run in sequence order, so
+// the first version is stored. Messages cut off by cancellation or the failure limit get no
+// outcome.
+func (r *run) runBatch(ctx context.Context, numbers []int64, one func(context.Context, int64) Outcome) {
 	var work errgroup.Group
 	work.SetLimit(min(r.Pace.Concurrency, 1+maxBytesInFlight/max(r.largest, 1)))
 	for _, sameKey := range r.byKey(numbers) {
@@ -412,7 +413,7 @@ func (r *run) retryWhileUnavailable(ctx context.Context, action func() Outcome) 
 			return out.with(StoreDown,
 				fmt.Sprintf("The store was unavailable for %s. Try again later.", r.Command.Patience)), nil
 		}
-		r.paused(fmt.Sprintf("the store is unavailable; retrying in %s", wait.Round(time.Second)))
+		r.reportPause(fmt.Sprintf("the store is unavailable; retrying in %s", wait.Round(time.Second)))
 		if !backoff.Sleep(ctx, wait) {
 			return out, ctx.Err()
 		}
@@ -453,7 +454,7 @@ func (r *run) report(out Outcome) {
 	r.progressLocked("")
 }
 
-func (r *run) paused(why string) {
+func (r *run) reportPause(why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.progressLocked(why)

@@ -145,8 +145,8 @@ func TestApply_SkipsChangedVerdict(t *testing.T) {
 func TestApply_DetectsRecreatedQueue(t *testing.T) {
 	inBubble(t, setup{}, func(t *testing.T, w *world) {
 		n := w.bury("X", message("new", `{"a":1}`))
-		came := w.messages(dead)[0].EnqueuedAt
-		for id, at := range map[string]time.Time{"old": came, "new": noon} {
+		enqueued := w.messages(dead)[0].EnqueuedAt
+		for id, at := range map[string]time.Time{"old": enqueued, "new": noon} {
 			s := w.applyPlan(application([]deadletter.PlanStep{{Sequence: n, Action: deadletter.Reprocess, Verdict: deadletter.NeverApplied, MessageID: id, EnqueuedAt: at}}))
 			require.Equal(t, map[deadletter.Result]int{deadletter.Skipped: 1}, s.Counts)
 		}

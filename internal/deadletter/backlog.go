@@ -58,7 +58,7 @@ func (q Queued) event(head, stop int64) Event {
 		e.Detail = fmt.Sprintf("Session %q is stopped until dead letter %d is resolved.", q.Session, stop)
 	case q.Deferred:
 		e.Stage = StageRetrying
-		e.Detail = fmt.Sprintf("Message %d is due for a retry at %s. %s", q.Sequence, stamp(q.Retry.Due), q.Cause())
+		e.Detail = fmt.Sprintf("Message %d is due for a retry at %s. %s", q.Sequence, formatTime(q.Retry.Due), q.Cause())
 	case q.Session != "" && head < q.Sequence:
 		e.Stage = StageBlocked
 		e.Detail = fmt.Sprintf("Message %d is behind message %d in session %q.", q.Sequence, head, q.Session)
@@ -110,7 +110,7 @@ func scan(ctx context.Context, peek peekFunc, limit int, visit func(*DeadLetter)
 	defer cancel()
 
 	seen, partitioned := 0, false
-	for l, err := range peeked(ctx, peek, 1, 0) {
+	for l, err := range peekRange(ctx, peek, 1, 0) {
 		switch {
 		case err != nil:
 			return fmt.Errorf("peeking failed after %d messages: %w", seen, err)

@@ -35,16 +35,16 @@ type Body struct {
 func BodyOf(m *amqp.Message, limit int) Body {
 	switch v := m.Value.(type) {
 	case string:
-		return shown("value (string)", limit, []byte(v))
+		return displayBody("value (string)", limit, []byte(v))
 	case []byte:
-		return shown("value (binary)", limit, v)
+		return displayBody("value (binary)", limit, v)
 	}
 
 	switch {
 	case len(m.Data) == 1:
-		return shown("data", limit, m.Data[0])
+		return displayBody("data", limit, m.Data[0])
 	case len(m.Data) > 1:
-		return shown(fmt.Sprintf("%d data sections", len(m.Data)), limit, bytes.Join(m.Data, nil))
+		return displayBody(fmt.Sprintf("%d data sections", len(m.Data)), limit, bytes.Join(m.Data, nil))
 	case m.Sequence != nil:
 		return textBody("sequence", Value(m.Sequence), limit)
 	case m.Value == nil:
@@ -54,8 +54,8 @@ func BodyOf(m *amqp.Message, limit int) Body {
 	return textBody("value ("+body.TypeName(m.Value)+")", Value(m.Value), limit)
 }
 
-// shown reads only the first limit bytes, because a body can be 100 MB.
-func shown(kind string, limit int, content []byte) Body {
+// displayBody reads only the first limit bytes, because a body can be 100 MB.
+func displayBody(kind string, limit int, content []byte) Body {
 	limit = max(limit, 0)
 	b := Body{Kind: kind, Bytes: len(content), Cut: len(content) > limit}
 	head := bytes.TrimPrefix(content[:min(len(content), limit)], []byte("\ufeff"))
@@ -65,7 +65,7 @@ func shown(kind string, limit int, content []byte) Body {
 	}
 
 	if b.Cut && !utf8.FullRune(head[last:]) {
-		head = head[:last] // the cut was within a character
+		head = head[:last] // drop a partial character
 	}
 	if utf8.Valid(head) && bytes.IndexByte(head, 0) < 0 {
 		b.Text = visibleLines(string(head))
@@ -78,10 +78,10 @@ func shown(kind string, limit int, content []byte) Body {
 	return b
 }
 
-// maxDump is how many bytes of a body are dumped.
+// maxDump limits a hex dump, in bytes.
 const maxDump = 512
 
-// dump shows eight bytes a line, so that it fits a phone.
+// dump formats eight bytes per line, which fits a phone screen.
 func dump(head []byte) string {
 	var lines []string
 	for at := 0; at < len(head); at += 8 {
@@ -172,7 +172,7 @@ func (l *DeadLetter) Facts(queue string) []Fact {
 		add("Time to live", ttl.String())
 	}
 	if at := l.expiresAt(); !at.IsZero() {
-		add("Expires", stamp(at))
+		add("Expires", formatTime(at))
 	}
 
 	if source, _ := l.Message.Annotations[annotationSource].(string); !strings.EqualFold(source, queue) {
@@ -203,9 +203,9 @@ func TableHeader() []string {
 
 // TableRow returns the item as a CSV row in which no cell can be a spreadsheet formula.
 func (i Item) TableRow() []string {
-	l, came := i.DeadLetter, ""
+	l, enqueued := i.DeadLetter, ""
 	if !l.EnqueuedAt.IsZero() {
-		came = l.EnqueuedAt.UTC().Format(time.RFC3339)
+		enqueued = l.EnqueuedAt.UTC().Format(time.RFC3339)
 	}
 	id, _ := l.MessageID()
 	return []string{
@@ -213,7 +213,7 @@ func (i Item) TableRow() []string {
 		Cell(id),
 		string(i.Verdict.Kind),
 		Cell(l.Reason()),
-		came,
+		enqueued,
 		Cell(l.Description()),
 	}
 }

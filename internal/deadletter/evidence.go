@@ -78,7 +78,7 @@ func (r *Reviewer) neighbours(ctx context.Context) evidence {
 	var found evidence
 	var newest *DeadLetter
 	for _, l := range messages {
-		program := foreign(l, r.settings)
+		program := foreignOwner(l, r.settings)
 		found.program = cmp.Or(found.program, program)
 		found.container = cmp.Or(found.container, otherContainer(l, r.settings))
 		if program == "" && l.documentID() != "" && len(l.Damage) == 0 {

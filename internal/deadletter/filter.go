@@ -27,8 +27,8 @@ type Filter struct {
 	FirstSequence, LastSequence int64
 	// Sequences, if not nil, is the set of sequence numbers to select.
 	Sequences map[int64]bool
-	// Skip, if set, is called by [Reviewer.List] for every peeked message, in order. It returns true
-	// to omit the message without reading the store.
+	// Skip, if set, is called by [Reviewer.List] for every peeked message, in order. It returns
+	// true to omit the message without reading the store.
 	Skip func(*DeadLetter) bool
 }
 

@@ -16,8 +16,8 @@ const (
 	FromArchive Origin = "restore"
 )
 
-// importGroup is the batch size of an import.
-const importGroup = 100
+// importBatchSize is the batch size of an import.
+const importBatchSize = 100
 
 // Import processes or sends messages from a file or the archive, with the same checks and journal
 // entries as for dead letters. It removes nothing. The store or the journal recognises a repeated
@@ -36,8 +36,8 @@ func (r *Reviewer) Import(ctx context.Context, a Application, messages []*DeadLe
 		return run.summary, err
 	}
 
-	for group := range slices.Chunk(numbers, importGroup) {
-		run.group(ctx, group, func(ctx context.Context, n int64) Outcome {
+	for group := range slices.Chunk(numbers, importBatchSize) {
+		run.runBatch(ctx, group, func(ctx context.Context, n int64) Outcome {
 			return run.act(ctx, run.steps[n], messages[n],
 				func(context.Context) error { return nil }) // there is no dead letter to remove
 		})

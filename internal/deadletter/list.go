@@ -18,8 +18,7 @@ const pageSize = 100
 // ErrAbsent is returned for a sequence number that is not in the dead-letter queue.
 var ErrAbsent = errors.New("deadletter: no dead letter has this sequence number")
 
-// Find peeks one message and computes its verdict. It returns ErrAbsent when the message is not
-// there.
+// Find peeks one message and computes its verdict. It returns [ErrAbsent] if there is none.
 func (r *Reviewer) Find(ctx context.Context, sequence int64) (Item, error) {
 	l, err := r.peekOne(ctx, sequence)
 	if err != nil {
@@ -41,7 +40,7 @@ func (r *Reviewer) peekOne(ctx context.Context, sequence int64) (*DeadLetter, er
 // last of zero means no limit. It stops at the first error.
 func (r *Reviewer) Messages(ctx context.Context, first, last int64) iter.Seq2[*DeadLetter, error] {
 	return func(yield func(*DeadLetter, error) bool) {
-		for l, err := range peeked(ctx, r.broker.Peek, first, last) {
+		for l, err := range peekRange(ctx, r.broker.Peek, first, last) {
 			if err == nil && l.partitioned() {
 				r.partitioned.Store(true)
 			}
@@ -70,8 +69,8 @@ func (r *Reviewer) reviews(l *DeadLetter) bool { return !r.settings.Forwarded ||
 // A peekFunc is [Broker.Peek] or [Broker.PeekQueue].
 type peekFunc func(ctx context.Context, from int64, limit int) ([]*DeadLetter, error)
 
-// peeked yields the messages in an inclusive range of sequence numbers.
-func peeked(ctx context.Context, peek peekFunc, first, last int64) iter.Seq2[*DeadLetter, error] {
+// peekRange yields the messages in an inclusive range of sequence numbers.
+func peekRange(ctx context.Context, peek peekFunc, first, last int64) iter.Seq2[*DeadLetter, error] {
 	return func(yield func(*DeadLetter, error) bool) {
 		for next := first; last == 0 || next <= last; {
 			from, limit := next, pageSize
@@ -174,7 +173,8 @@ func (r *Reviewer) examineAll(ctx context.Context, messages iter.Seq2[*DeadLette
 				largestStored = max(largestStored, len(item.Stored))
 				yielded++
 
-				// After cancellation a verdict is Undecided for no fault of the store.
+				// Cancellation makes a verdict Undecided, which must not be reported as a store
+				// failure.
 				if ctx.Err() == nil && !yield(item, nil) {
 					return false
 				}
@@ -213,8 +213,8 @@ func (r *Reviewer) examineAll(ctx context.Context, messages iter.Seq2[*DeadLette
 	}
 }
 
-// examineTries limits the attempts per message while the store is unavailable.
-const examineTries = 6
+// maxExamineAttempts limits the attempts per message while the store is unavailable.
+const maxExamineAttempts = 6
 
 // examineWithRetry is Examine with backoff. Once one message exhausts its attempts, the others stop
 // waiting until the store responds again.
@@ -228,7 +228,7 @@ func (r *Reviewer) examineWithRetry(ctx context.Context, l *DeadLetter) Item {
 			return item
 		case !v.Retry || r.down.Load():
 			return item
-		case try+1 >= examineTries:
+		case try+1 >= maxExamineAttempts:
 			r.down.Store(true)
 			return item
 		}

@@ -17,8 +17,8 @@ const (
 	lockBatch = 100
 	// idleWait is how long to wait for a message before assuming that none is available.
 	idleWait = 2 * time.Second
-	// releaseTime limits the final release, which runs even after cancellation.
-	releaseTime = 30 * time.Second
+	// releaseTimeout limits the final release, which runs even after cancellation.
+	releaseTimeout = 30 * time.Second
 )
 
 // DefaultLockLimit is the default for [Command.LockLimit]. Each lock costs a few hundred bytes and
@@ -79,16 +79,16 @@ func newLocks(ctx context.Context, b Broker, duration time.Duration, limit int) 
 func (s *locks) next(ctx context.Context, limit int) ([]int64, error) {
 	err := s.lockDeferred(ctx, limit)
 	for err == nil && len(s.acquired) < limit && len(s.wanted) > len(s.deferred) {
-		ask := min(lockBatch, s.ahead)
-		if ask == 0 && !s.strict { // the broker may deliver out of sequence order
-			ask = lockBatch
+		count := min(lockBatch, s.ahead)
+		if count == 0 && !s.strict { // the broker may deliver out of sequence order
+			count = lockBatch
 		}
-		if ask == 0 {
+		if count == 0 {
 			break
 		}
 
 		var locked []LockedMessage
-		if locked, err = s.broker.Lock(ctx, ask, idleWait); len(locked) == 0 {
+		if locked, err = s.broker.Lock(ctx, count, idleWait); len(locked) == 0 {
 			break
 		}
 
@@ -183,8 +183,8 @@ func (s *locks) all() []LockToken {
 // renew extends locks. One lost lock can fail the whole request, so it then renews them
 // individually. Other failures are retried in the next round, well before the locks expire.
 func (s *locks) renew(ctx context.Context, tokens []LockToken) {
-	calling, cancel := context.WithTimeout(ctx, s.duration/4)
-	err := s.broker.Renew(calling, tokens)
+	callCtx, cancel := context.WithTimeout(ctx, s.duration/4)
+	err := s.broker.Renew(callCtx, tokens)
 	cancel()
 	switch {
 	case !errors.Is(err, ErrLockLost):
@@ -207,7 +207,7 @@ func (s *locks) end(ctx context.Context) error {
 }
 
 func (s *locks) release(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
 	all := s.all()
 	s.mu.Lock()

@@ -123,7 +123,7 @@ func (l *DeadLetter) Subject() string {
 	return ""
 }
 
-// SessionID returns the session of the message, empty when it has none.
+// SessionID returns the message's session ID, or "".
 func (l *DeadLetter) SessionID() string {
 	if id := l.properties().GroupID; id != nil {
 		return *id
@@ -131,7 +131,7 @@ func (l *DeadLetter) SessionID() string {
 	return ""
 }
 
-// expiresAt returns when the message expires or expired, zero when it does not.
+// expiresAt returns the message's expiry time, or zero if it has none.
 func (l *DeadLetter) expiresAt() time.Time {
 	if ttl := l.header().TTL; ttl > 0 && !l.EnqueuedAt.IsZero() {
 		return l.EnqueuedAt.Add(ttl)
@@ -189,8 +189,8 @@ func annotated(m *amqp.Message) *azservicebus.AMQPAnnotatedMessage {
 			Sequence: m.Sequence,
 			Value:    m.Value,
 		},
-		Header:     as[azservicebus.AMQPAnnotatedMessageHeader](m.Header),
-		Properties: as[azservicebus.AMQPAnnotatedMessageProperties](m.Properties),
+		Header:     convertStruct[azservicebus.AMQPAnnotatedMessageHeader](m.Header),
+		Properties: convertStruct[azservicebus.AMQPAnnotatedMessageProperties](m.Properties),
 	}
 }
 
@@ -200,7 +200,7 @@ func fromAnnotated(m *azservicebus.AMQPAnnotatedMessage) (*DeadLetter, error) {
 		ApplicationProperties: m.ApplicationProperties, Annotations: m.MessageAnnotations,
 		DeliveryAnnotations: m.DeliveryAnnotations, Footer: m.Footer,
 		Data: m.Body.Data, Sequence: m.Body.Sequence, Value: m.Body.Value,
-		Header: as[amqp.MessageHeader](m.Header), Properties: as[amqp.MessageProperties](m.Properties),
+		Header: convertStruct[amqp.MessageHeader](m.Header), Properties: convertStruct[amqp.MessageProperties](m.Properties),
 	}).MarshalBinary()
 	if err != nil {
 		return nil, err
@@ -208,9 +208,9 @@ func fromAnnotated(m *azservicebus.AMQPAnnotatedMessage) (*DeadLetter, error) {
 	return Parse(encoded), nil
 }
 
-// as converts between the two client libraries' structs, which have the same fields in a different
-// order.
-func as[To, From any](from *From) *To {
+// convertStruct converts between the two client libraries' structs, which have the same fields in a
+// different order.
+func convertStruct[To, From any](from *From) *To {
 	if from == nil {
 		return nil
 	}

@@ -37,15 +37,15 @@ func Notices(l *DeadLetter, s Settings, now time.Time) []Notice {
 		case until.IsZero(), !s.Duplicates.Known:
 			add(NoticeDropped, "A resubmitted copy may be dropped by duplicate detection: its window is not known.")
 		default:
-			add(NoticeDropped, "A resubmitted copy would be dropped by duplicate detection until %s.", stamp(until))
+			add(NoticeDropped, "A resubmitted copy would be dropped by duplicate detection until %s.", formatTime(until))
 		}
 	}
 
 	if at := l.expiresAt(); !at.IsZero() && !at.After(now) {
-		add(NoticeExpired, "Its time to live ended at %s.", stamp(at))
+		add(NoticeExpired, "Its time to live ended at %s.", formatTime(at))
 	}
 	if n, at := l.resubmitCount(); n > 0 {
-		add(NoticeReturned, "It was resubmitted before (%d times, last at %s) and came back.", n, stamp(at))
+		add(NoticeReturned, "It was resubmitted before (%d times, last at %s) and came back.", n, formatTime(at))
 	}
 
 	switch id := l.SessionID(); {

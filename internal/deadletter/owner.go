@@ -34,8 +34,8 @@ func (l *DeadLetter) fromWorker() bool {
 	return false
 }
 
-// foreign returns the program that owns the message if it is not this one, or "".
-func foreign(l *DeadLetter, s Settings) string {
+// foreignOwner returns the program that owns the message if it is not this one, or "".
+func foreignOwner(l *DeadLetter, s Settings) string {
 	if owner := s.owner(); owner != "" && owner != s.Program {
 		return owner
 	}
@@ -56,7 +56,7 @@ func otherSettings(l *DeadLetter, c worker.Commit) string {
 	differs := func(was, is string) bool { return was != "" && was != is && !strings.HasSuffix(was, "…") }
 	where := "under the document id " + id
 	now := "it is " + c.DocumentID
-	decides := "WORKER_KEY and WORKER_CONSUMER decide the id"
+	hint := "WORKER_KEY and WORKER_CONSUMER determine the id"
 	switch {
 	case c.DocumentID == "" && differs(id, ""):
 		now = "it has no key"
@@ -64,7 +64,7 @@ func otherSettings(l *DeadLetter, c worker.Commit) string {
 	case c.DocumentID != "" && differs(partition, c.PartitionKey()):
 		where = "in the partition " + partition
 		now = "it is " + c.PartitionKey()
-		decides = "WORKER_PARTITION decides the partition"
+		hint = "WORKER_PARTITION determines the partition"
 	default:
 		return ""
 	}
@@ -72,12 +72,12 @@ func otherSettings(l *DeadLetter, c worker.Commit) string {
 	return fmt.Sprintf(
 		"The worker that dead-lettered this message looked for it %s; with the settings here %s. Give this "+
 			"command the worker's settings: %s.",
-		where, now, decides)
+		where, now, hint)
 }
 
-// doubt returns why a message that names no program may belong to another one, or "". Most such
-// messages were dead-lettered by the broker and are this program's. Stored may be nil.
-func (r *Reviewer) doubt(ctx context.Context, l *DeadLetter, stored *worker.Record) string {
+// ownershipDoubt returns why a message that names no program may belong to another one, or "". Most
+// such messages were dead-lettered by the broker and are this program's. Stored may be nil.
+func (r *Reviewer) ownershipDoubt(ctx context.Context, l *DeadLetter, stored *worker.Record) string {
 	ours := r.settings.Program
 	if name, _ := l.Program(); ours == "" || name != "" || stored != nil && stored.Program == ours {
 		return ""

@@ -84,7 +84,7 @@ func (r *Reviewer) Plan(ctx context.Context, h PlanHeader, p Planning) (Plan, Pl
 
 		s.Seen++
 		action, leftOut := r.planned(p, item, len(plan.Steps))
-		if leftOut == leftUnanswered {
+		if leftOut == leftStoreFailed {
 			s.Unanswered++
 		}
 
@@ -136,25 +136,26 @@ func (r *Reviewer) Application(p Plan, c Command) (Application, error) {
 
 // The reasons why a message is left out of a plan.
 const (
-	leftToDecide   = "an operator must decide"
-	leftRefused    = "the action is not allowed for it"
-	leftWarned     = "the action carries a warning that was not acknowledged"
-	leftMost       = "the plan has reached its maximum size"
-	leftUnreached  = "it has no sequence number"
-	leftBlocked    = "one of its documents already exists, so it would fail again"
-	leftRejected   = "the handler rejected it; select it by its reason to run the handler again"
-	leftUnanswered = "the store could not be read"
-	leftProgram    = "it belongs to another program"
-	leftDoubt      = "its owning program is unknown; --accept-unknown-program includes it"
+	leftToDecide    = "an operator must decide"
+	leftRefused     = "the action is not allowed for it"
+	leftWarned      = "the action carries a warning that was not acknowledged"
+	leftPlanFull    = "the plan has reached its maximum size"
+	leftNoSequence  = "it has no sequence number"
+	leftBlocked     = "one of its documents already exists, so it would fail again"
+	leftRejected    = "the handler rejected it; select it by its reason to run the handler again"
+	leftStoreFailed = "the store could not be read"
+	leftProgram     = "it belongs to another program"
+	leftDoubt       = "its owning program is unknown; --accept-unknown-program includes it"
 )
 
 func (r *Reviewer) planned(p Planning, item Item, steps int) (Action, string) {
 	action := p.Action
 	if item.Verdict.Kind == Undecided && item.Verdict.Reason != reason.StoredRecordUnknown {
-		return action, leftUnanswered
+		return action, leftStoreFailed
 	}
 	if item.Verdict.Obstacle == HandlerRejected && action != Discard {
-		// With claims the handler makes external calls, so an action for the whole queue is not enough.
+		// With claims the handler makes external calls, so an action for the whole queue is not
+		// enough.
 		confirmed := p.Filter.Sequences != nil || len(p.Filter.MessageIDs) > 0 || p.Choice.Acknowledged
 		intended := len(p.Filter.Reasons) > 0 || action != "" && (confirmed || !r.settings.Claims)
 		if !intended {
@@ -177,7 +178,7 @@ func (r *Reviewer) planned(p Planning, item Item, steps int) (Action, string) {
 	offer := OfferOf(action, item.DeadLetter, item.Verdict, r.settings, p.Choice, time.Now())
 	switch {
 	case item.DeadLetter.Sequence == 0:
-		return action, leftUnreached
+		return action, leftNoSequence
 	case item.Verdict.Doubt != "" && !p.Choice.UnknownProgram && offer.Refused != "":
 		return action, leftDoubt
 	case offer.Refused != "":
@@ -185,7 +186,7 @@ func (r *Reviewer) planned(p Planning, item Item, steps int) (Action, string) {
 	case offer.Warning != "" && !p.Choice.Acknowledged:
 		return action, leftWarned
 	case p.Most > 0 && steps >= p.Most:
-		return action, leftMost
+		return action, leftPlanFull
 	}
 
 	return action, ""

@@ -90,7 +90,7 @@ func (a *attempt) resubmit(ctx context.Context) bool {
 	detail, from := "", a.end.Load()
 	err := a.send(ctx, false)
 	if errors.Is(err, ErrTooLarge) {
-		detail = "The copy carries no resubmit count, since it would have been too large with it."
+		detail = "The resubmit count was omitted to keep the copy within the size limit."
 		err = a.send(ctx, true)
 	}
 	if errors.Is(err, ErrTooLarge) {
@@ -173,7 +173,7 @@ func (a *attempt) sentBefore(ctx context.Context) bool {
 
 	a.entry.ActionID = sent.ActionID
 	return a.setResult(Resubmitted,
-		fmt.Sprintf("It was sent at %s by %s already; %s.", stamp(sent.At), sent.Actor, left))
+		fmt.Sprintf("It was sent at %s by %s already; %s.", formatTime(sent.At), sent.Actor, left))
 }
 
 // sentHash identifies an imported message by content, ignoring broker and resubmit metadata.
@@ -200,14 +200,14 @@ func (a *attempt) arrived(ctx context.Context, from int64, taken bool) (seen boo
 		if !backoff.Sleep(ctx, wait) {
 			return false, errors.New(interrupted)
 		}
-		if seen, err = a.seeCopy(ctx, from); seen {
+		if seen, err = a.locateCopy(ctx, from); seen {
 			return true, nil
 		}
 	}
 	return false, err
 }
 
-func (a *attempt) seeCopy(ctx context.Context, from int64) (bool, error) {
+func (a *attempt) locateCopy(ctx context.Context, from int64) (bool, error) {
 	l := a.item.DeadLetter
 	// Compare content: a different message with this ID may be why the copy was dropped.
 	seen, end, err := findCopy(ctx, a.broker.PeekQueue, from, func(m *DeadLetter) bool { return sameContent(l, m) })
@@ -241,7 +241,7 @@ const maxCopySearch = 5000
 // findCopy searches from a sequence number. It also returns the number after the last message seen.
 func findCopy(ctx context.Context, peek peekFunc, from int64, isCopy func(*DeadLetter) bool) (bool, int64, error) {
 	passed := 0
-	for m, err := range peeked(ctx, peek, from, 0) {
+	for m, err := range peekRange(ctx, peek, from, 0) {
 		if err != nil {
 			return false, from, err
 		}
@@ -249,7 +249,8 @@ func findCopy(ctx context.Context, peek peekFunc, from int64, isCopy func(*DeadL
 		if isCopy(m) {
 			return true, from, nil
 		}
-		if passed++; passed == maxCopySearch {
+		passed++
+		if passed == maxCopySearch {
 			return false, from, fmt.Errorf("more than %d messages are queued", maxCopySearch)
 		}
 	}

@@ -21,8 +21,8 @@ const maxResubmits = 5
 // refuseResubmit returns why a copy would be lost, dead-lettered again or misdelivered, or "".
 // Permanent reasons come first.
 func refuseResubmit(l *DeadLetter, v Verdict, s Settings, c Choice, now time.Time) string {
-	returnsAsWanted := c.Restoring && v.rule().editable
-	if why := v.fill(v.rule().futile, "Resubmitting"); why != "" && !returnsAsWanted {
+	mayFailAgain := c.Restoring && v.rule().editable
+	if why := v.fill(v.rule().futile, "Resubmitting"); why != "" && !mayFailAgain {
 		return why
 	}
 	if v.Kind.processed() {
@@ -65,7 +65,7 @@ func refuseExpired(l *DeadLetter, c Choice, now time.Time) string {
 	return fmt.Sprintf(
 		"Its time to live of %s ended at %s, so a copy could expire too. Set a new time to live (--ttl 24h), "+
 			"or reprocess it in place.",
-		l.header().TTL, stamp(at))
+		l.header().TTL, formatTime(at))
 }
 
 func refuseDuplicate(l *DeadLetter, s Settings, now time.Time) string {
@@ -80,12 +80,12 @@ func refuseDuplicate(l *DeadLetter, s Settings, now time.Time) string {
 		return fmt.Sprintf(
 			"It is not known whether the queue detects duplicates, so it may silently drop the copy until %s. "+
 				"Reprocess it in place, or set WORKER_DUPLICATE_DETECTION_WINDOW (0s if disabled).",
-			stamp(until))
+			formatTime(until))
 	}
 	return fmt.Sprintf(
 		"Duplicate detection remembers this MessageId until %s and would silently drop the copy. Reprocess it "+
 			"in place.",
-		stamp(until))
+		formatTime(until))
 }
 
 // resubmitCount returns the number of resubmits and the time of the last.
@@ -116,5 +116,5 @@ func DroppedAsDuplicate(l *DeadLetter, d DuplicateDetection, now time.Time) (unt
 	return until, until.After(now)
 }
 
-// stamp formats a time for display.
-func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+// formatTime formats a time for display.
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }

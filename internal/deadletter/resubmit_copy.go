@@ -33,7 +33,7 @@ func Copy(l *DeadLetter, c Choice, now time.Time, plain bool) ([]byte, error) {
 
 		switch s.Code {
 		case wire.Header, wire.DeliveryAnnotations:
-			// The header is written already, and the annotations were for one delivery.
+			// The header is already written, and delivery annotations apply to one delivery only.
 		case wire.MessageAnnotations:
 			var kept []wire.Entry
 			kept, err = without(s, brokerAnnotation)

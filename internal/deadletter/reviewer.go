@@ -104,7 +104,7 @@ const storeUnreadable = "The store could not be read."
 // Examine computes the verdict of one message now.
 func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 	item := Item{DeadLetter: l, Absence: "Nothing is stored under its key.", rawBody: r.settings.RawBodies}
-	if other := foreign(l, r.settings); other != "" || len(l.Damage) > 0 {
+	if other := foreignOwner(l, r.settings); other != "" || len(l.Damage) > 0 {
 		item.Verdict = Decide(l, worker.Result{}, r.settings, time.Now())
 		item.Absence = "It was not looked up, because part of the message cannot be decoded."
 		if other != "" {
@@ -122,7 +122,7 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 	result := r.pipeline.Preview(ctx, l.Received())
 	stored := result.Outcome.Existing
 	item.Verdict = Decide(l, result, r.settings, time.Now())
-	item.Verdict.Doubt = r.doubt(ctx, l, stored)
+	item.Verdict.Doubt = r.ownershipDoubt(ctx, l, stored)
 	item.parameters = result.Message.Fingerprint.Parameters
 	if result.Admitted {
 		item.Key, item.DocumentID = result.Message.Key.String(), result.Message.DocumentID
@@ -132,7 +132,7 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 
 	switch {
 	case stored != nil:
-		item.show(stored)
+		item.setRecord(stored)
 		if item.Verdict.First() == Resolve {
 			item.ClaimAdvice = claimAdvice(result.Message, *stored)
 		}
@@ -145,8 +145,8 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 	return item
 }
 
-// show adds a stored record to the item.
-func (i *Item) show(stored *worker.Record) {
+// setRecord adds a stored record to the item.
+func (i *Item) setRecord(stored *worker.Record) {
 	i.keyTaken = true
 	i.Stored = stored.Content
 	i.Absence = ""
@@ -180,8 +180,8 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 		item.keyTaken = true
 		item.Stored = record.Content
 		item.Absence = ""
-		v.Detail += " Another message with this key was committed at " + stamp(
-			record.CommittedAt) + ". It may be a corrected version of this one."
+		v.Detail += " Another message with this key was committed at " + formatTime(record.CommittedAt) +
+			". It may be a corrected version of this one."
 		return
 	}
 

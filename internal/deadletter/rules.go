@@ -38,11 +38,11 @@ type rule struct {
 
 // Text shared by several rules.
 const (
-	recognises        = "Recognises the message as a duplicate, stores nothing, and removes the dead letter."
-	removesDuplicate  = "Removes the dead letter. The stored documents stay unchanged"
-	outcomeUnknown    = "It is unknown whether this message was applied: {silence}. {detail}"
-	neverApplied      = "This message was not applied: nothing is stored under its key."
-	discardsUnapplied = "This message was never applied. Discarding it means that it has no effect."
+	recognisesDuplicate = "Recognises the message as a duplicate, stores nothing, and removes the dead letter."
+	removesDuplicate    = "Removes the dead letter. The stored documents stay unchanged"
+	outcomeUnknown      = "It is unknown whether this message was applied: {cause}. {detail}"
+	neverApplied        = "This message was not applied: nothing is stored under its key."
+	discardsUnapplied   = "This message was never applied. Discarding it means that it has no effect."
 )
 
 // rules lists the kinds in display order.
@@ -83,7 +83,7 @@ var rules = [...]rule{
 		kind:      AlreadyApplied,
 		first:     Discard,
 		meaning:   "This message was applied{since}: the same content is stored under its key.",
-		reprocess: Offer{Sentence: recognises},
+		reprocess: Offer{Sentence: recognisesDuplicate},
 		discard:   Offer{Label: "Discard as duplicate", Sentence: removesDuplicate + "."},
 	},
 	{
@@ -100,7 +100,7 @@ var rules = [...]rule{
 		kind:      Stale,
 		first:     Discard,
 		meaning:   "This message was processed{since} and changed nothing: an equal or newer version was stored.",
-		reprocess: Offer{Sentence: recognises},
+		reprocess: Offer{Sentence: recognisesDuplicate},
 		discard:   Offer{Label: "Discard as stale", Sentence: removesDuplicate + "."},
 	},
 	{
@@ -229,12 +229,12 @@ func (v Verdict) fill(text, doing string) string {
 		return fmt.Sprintf(format, value)
 	}
 
-	since, silence := "", "the store could not be read"
+	since, cause := "", "the store could not be read"
 	if !v.CommittedAt.IsZero() {
-		since = " at " + stamp(v.CommittedAt)
+		since = " at " + formatTime(v.CommittedAt)
 	}
 	if v.Reason == reason.StoredRecordUnknown {
-		silence = "the record under its key cannot be read"
+		cause = "the record under its key cannot be read"
 	}
 
 	return strings.TrimSpace(strings.NewReplacer(
@@ -244,7 +244,7 @@ func (v Verdict) fill(text, doing string) string {
 		"{missing}", optional(": %s", strings.Join(v.MissingParts, ", ")),
 		"{program}", cmp.Or(v.Program, "another program"),
 		"{reason}", optional(" (%s)", v.Reason),
-		"{silence}", silence,
+		"{cause}", cause,
 		"{detail}", v.Detail,
 	).Replace(text))
 }

@@ -96,7 +96,8 @@ type Trace struct {
 	Events []Event `json:"timeline"`
 	// Gaps describe the places that were not searched completely.
 	Gaps []string `json:"incomplete,omitempty"`
-	// Record is where the first inbox record was found, and Stored the content of its first document.
+	// Record is where the first inbox record was found, and Stored the content of its first
+	// document.
 	Record Location `json:"-"`
 	Stored []byte   `json:"-"`
 	// Truncated is true if a higher [Lookup.ScanLimit] would search more messages.

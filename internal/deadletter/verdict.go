@@ -108,12 +108,12 @@ type DuplicateDetection struct {
 	Window time.Duration
 }
 
-// longestWindow is the service's maximum, which is assumed if the window is unknown.
-const longestWindow = 7 * 24 * time.Hour
+// maxDuplicateWindow is the service's maximum, which is assumed if the window is unknown.
+const maxDuplicateWindow = 7 * 24 * time.Hour
 
 func (d DuplicateDetection) window() time.Duration {
 	if !d.Known {
-		return longestWindow
+		return maxDuplicateWindow
 	}
 	return d.Window
 }
@@ -156,7 +156,7 @@ type Verdict struct {
 // Decide computes the verdict of a message from a preview by the worker's pipeline. It is a pure
 // function.
 func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
-	if other := foreign(l, s); other != "" {
+	if other := foreignOwner(l, s); other != "" {
 		return Verdict{Kind: OtherProgram, Program: other}
 	}
 	if len(l.Damage) > 0 {
@@ -205,7 +205,7 @@ func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 		switch {
 		case storedWhenDeadLettered(l):
 			v.Kind, v.Gone = KeyForgotten, true
-		case forgotten(l, s, now):
+		case recordMayHaveExpired(l, s, now):
 			v.Kind = KeyForgotten
 		default:
 			v.Obstacle = obstacleOf(l, s)
@@ -239,9 +239,9 @@ func kindOf(r worker.Result) Kind {
 	return NeverApplied
 }
 
-// forgotten reports whether the message's inbox record could have expired. A commit is never older
-// than its message, so a younger message rules that out.
-func forgotten(l *DeadLetter, s Settings, now time.Time) bool {
+// recordMayHaveExpired reports whether the message's inbox record could have expired. A commit is
+// never older than its message, so a younger message rules that out.
+func recordMayHaveExpired(l *DeadLetter, s Settings, now time.Time) bool {
 	return s.KeyMemory > 0 && (l.EnqueuedAt.IsZero() || now.Sub(l.EnqueuedAt) >= s.KeyMemory)
 }
 

@@ -27,20 +27,20 @@ func visibleLines(text string) string { return escaped(text, `\r\n`, "\n", `\n`,
 
 // escaped escapes hidden characters. Kept lists pairs of an escape and the text to use instead.
 func escaped(text string, kept ...string) string {
-	if !strings.ContainsFunc(text, hidden) && utf8.ValidString(text) {
+	if !strings.ContainsFunc(text, isHidden) && utf8.ValidString(text) {
 		return text
 	}
 	quoted := strconv.QuoteToGraphic(text)
 	return strings.NewReplacer(append(kept, `\\`, `\`, `\"`, `"`)...).Replace(quoted[1 : len(quoted)-1])
 }
 
-// hidden reports whether a character is invisible or a control character.
-func hidden(r rune) bool { return !strconv.IsGraphic(r) }
+// isHidden reports whether a character is invisible or a control character.
+func isHidden(r rune) bool { return !strconv.IsGraphic(r) }
 
 // VisibleJSON replaces hidden characters with JSON escapes, including those that JSON allows
 // unescaped. The result has the same value and is safe for a terminal.
 func VisibleJSON(text []byte) []byte {
-	risky := func(r rune) bool { return r >= ' ' && hidden(r) }
+	risky := func(r rune) bool { return r >= ' ' && isHidden(r) }
 	if bytes.IndexFunc(text, risky) < 0 {
 		return text
 	}

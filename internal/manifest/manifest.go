@@ -151,8 +151,8 @@ func (l Log) Propose(path, namespace string, i Identity) (next Generation, histo
 	return next, history
 }
 
-// Reserver returns another source that has used g's consumer name, if either of them takes that name
-// from its subscription. Such sharing is usually an accident of two topics with the same
+// Reserver returns another source that has used g's consumer name, if either of them takes that
+// name from its subscription. Such sharing is usually an accident of two topics with the same
 // subscription names.
 func (l Log) Reserver(g Generation) (source string, reserved bool) {
 	if slices.ContainsFunc(l.History(g), func(own Generation) bool { return own.Consumer == g.Consumer }) {

@@ -9,7 +9,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// bodyForms are the members of which one gives the body.
+// bodyForms returns the mutually exclusive members that can hold the body.
 func bodyForms() []string {
 	return []string{"body", "body_b64", "data_sections", "data_sections_b64", "amqp_value", "amqp_sequence"}
 }
@@ -25,12 +25,12 @@ func (c content) read(raw jsontext.Value) (err error) {
 	if *c.given {
 		forms := bodyForms()
 		last := len(forms) - 1
-		return errors.New("give one of " + strings.Join(forms[:last], ", ") + " and " + forms[last])
+		return errors.New("set only one of " + strings.Join(forms[:last], ", ") + " and " + forms[last])
 	}
 
 	*c.given = true
 	switch c.form {
-	case "body": // the text of a string, or JSON by its bytes
+	case "body": // a string's value, or other JSON verbatim
 		data := []byte(raw)
 		if raw.Kind() == '"' {
 			data, err = jsontext.AppendUnquote(nil, raw)
@@ -41,13 +41,13 @@ func (c content) read(raw jsontext.Value) (err error) {
 		c.of.Data[0], err = readBase64(raw)
 	case "data_sections":
 		var texts []string
-		err = into(&texts, raw, "an array of strings")
+		err = unmarshalAs(&texts, raw, "an array of strings")
 		for _, text := range texts {
 			c.of.Data = append(c.of.Data, []byte(text))
 		}
 	case "data_sections_b64":
 		var texts []jsontext.Value
-		err = into(&texts, raw, "an array of strings")
+		err = unmarshalAs(&texts, raw, "an array of strings")
 		c.of.Data = make([][]byte, len(texts))
 		for i := 0; err == nil && i < len(texts); i++ {
 			c.of.Data[i], err = readBase64(texts[i])

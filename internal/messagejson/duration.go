@@ -28,7 +28,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	days, _ := strconv.ParseFloat(cmp.Or(parts[2], "0"), 64)
 	d, err := time.ParseDuration(fmt.Sprintf("%fh%s", 24*(7*weeks+days), strings.ToLower(parts[3])))
 	if err != nil {
-		return 0, fmt.Errorf("%q is longer than 292 years, which is the most that can be counted", text)
+		return 0, fmt.Errorf("%q exceeds the maximum duration of 292 years", text)
 	}
 
 	return d, nil
@@ -41,7 +41,7 @@ const MaxTTL = (1<<32 - 1) * time.Millisecond
 // CheckTTL rejects a TTL that cannot be transmitted exactly. Zero means no TTL.
 func CheckTTL(ttl time.Duration) error {
 	if ttl != 0 && (ttl < time.Millisecond || ttl > MaxTTL) {
-		return fmt.Errorf("a time to live of %s, which cannot be sent: give one from 1ms to %s (49 days), or none",
+		return fmt.Errorf("a time to live of %s, which cannot be sent: use one from 1ms to %s (49 days), or none",
 			ttl, MaxTTL)
 	}
 	return nil

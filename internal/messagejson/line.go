@@ -18,8 +18,8 @@ type message = azservicebus.AMQPAnnotatedMessage
 
 const defaultPriority = 4
 
-// complete returns a message with a header and properties, which it makes where there are none.
-func complete(m message) *message {
+// withSections returns the message with a non-nil header and properties.
+func withSections(m message) *message {
 	if m.Header == nil {
 		m.Header = &azservicebus.AMQPAnnotatedMessageHeader{Priority: defaultPriority}
 	}
@@ -29,22 +29,22 @@ func complete(m message) *message {
 	return &m
 }
 
-// Members returns the names that a line can have, in the order in which they are written.
+// Members returns the valid member names, in output order.
 func Members() []string {
 	var names []string
-	for _, m := range members(complete(message{})) {
+	for _, m := range members(withSections(message{})) {
 		names = append(names, m.name)
 	}
 	return names
 }
 
-// Encode writes a message as one line without its newline. What the broker adds at each delivery
-// (the lock token, the delivery tag, the delivery count) is left out.
+// Encode returns a message as one line, without a newline. It omits the lock token, delivery tag
+// and delivery count, which change with each delivery.
 func Encode(m *azservicebus.AMQPAnnotatedMessage) ([]byte, error) {
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)
 	enc.SetEscapeHTML(false)
-	for _, member := range members(complete(*m)) {
+	for _, member := range members(withSections(*m)) {
 		value, err := member.write()
 		if err == nil && value != nil {
 			fmt.Fprintf(&out, ",%q:", member.name)
@@ -59,14 +59,14 @@ func Encode(m *azservicebus.AMQPAnnotatedMessage) ([]byte, error) {
 	return slices.Concat([]byte("{"), bytes.TrimPrefix(out.Bytes(), []byte(",")), []byte("}")), nil
 }
 
-// Decode reads one line. Its error names the member that is wrong.
+// Decode parses one line. An error names the invalid member.
 func Decode(text []byte) (*azservicebus.AMQPAnnotatedMessage, error) {
 	values, err := split(text)
 	if err != nil {
 		return nil, err
 	}
 
-	m := complete(message{})
+	m := withSections(message{})
 	for _, member := range members(m) {
 		raw, given := values[member.name]
 		delete(values, member.name)
@@ -80,10 +80,10 @@ func Decode(text []byte) (*azservicebus.AMQPAnnotatedMessage, error) {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		return nil, fmt.Errorf("there is no member %q. The members are %s", name, strings.Join(Members(), ", "))
+		return nil, fmt.Errorf("unknown member %q. The members are %s", name, strings.Join(Members(), ", "))
 	}
 
-	if *m.Header == *complete(message{}).Header {
+	if *m.Header == *withSections(message{}).Header {
 		m.Header = nil
 	}
 
@@ -100,20 +100,20 @@ func split(text []byte) (map[string]jsontext.Value, error) {
 		return nil, fmt.Errorf("not a message line: expected an object, found %s", kindName(kind))
 	}
 	if _, err := dec.ReadToken(); err != nil {
-		return nil, notJSON(err)
+		return nil, syntaxError(err)
 	}
 
 	values := map[string]jsontext.Value{}
 	for dec.PeekKind() == '"' {
 		token, err := dec.ReadToken()
 		if err != nil {
-			return nil, notJSON(err)
+			return nil, syntaxError(err)
 		}
 
 		name := token.String()
 		raw, err := dec.ReadValue()
 		if err != nil {
-			return nil, notJSON(err)
+			return nil, syntaxError(err)
 		}
 		if _, again := values[name]; again {
 			return nil, fmt.Errorf("%s is given twice", name)
@@ -123,36 +123,36 @@ func split(text []byte) (map[string]jsontext.Value, error) {
 		if name == "body" && raw.Kind() != '"' {
 			continue
 		}
-		if err := lossless(raw); err != nil {
+		if err := checkLossless(raw); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 
 	if _, err := dec.ReadToken(); err != nil {
-		return nil, notJSON(err)
+		return nil, syntaxError(err)
 	}
 	if dec.PeekKind() != jsontext.KindInvalid || dec.InputOffset() < int64(len(bytes.TrimRight(text, " \t\r\n"))) {
 		return nil, errors.New(
-			"not a message line: something follows the object. A message stands on a line of its own")
+			"not a message line: unexpected data after the object. Put each message on a separate line")
 	}
 
 	return values, nil
 }
 
-// lossless checks that a value can be decoded without loss.
-func lossless(value jsontext.Value) error {
+// checkLossless checks that a value can be decoded without loss.
+func checkLossless(value jsontext.Value) error {
 	_, err := jsontext.NewDecoder(bytes.NewReader(value)).ReadValue()
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, jsontext.ErrDuplicateName):
-		return errors.New("an object has one name twice")
+		return errors.New("an object has a duplicate name")
 	}
-	return errors.New("a text has bytes or half a surrogate pair that UTF-8 cannot hold; give it in a form in base64")
+	return errors.New("a string has invalid UTF-8 or an unpaired surrogate; use a base64 form")
 }
 
-// notJSON describes a syntax error without quoting the input.
-func notJSON(err error) error {
+// syntaxError describes a syntax error without quoting the input.
+func syntaxError(err error) error {
 	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
 	if !ok || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errors.New("not a message line: unexpected end of JSON; check for a missing quote or brace")

@@ -18,10 +18,10 @@ type member struct {
 }
 
 type (
-	// plainID is an id that is text, and typedID any other.
+	// plainID is a string ID, and typedID an ID of any other type.
 	plainID struct{ id *any }
 	typedID struct{ id *any }
-	// annotation is a message annotation with a member of its own. It is written among the
+	// annotation is a message annotation with a shorthand member. It is encoded with the other
 	// annotations.
 	annotation struct {
 		of   *message
@@ -30,8 +30,7 @@ type (
 	}
 )
 
-// members are the members of a message that has a header and properties, in the order in which they
-// are written.
+// members returns a message's members in output order. Its header and properties must not be nil.
 func members(m *message) []member {
 	p, h := m.Properties, m.Header
 	given := false
@@ -89,13 +88,13 @@ func members(m *message) []member {
 func (m member) read(raw jsontext.Value) (err error) {
 	switch at := m.at.(type) {
 	case **string:
-		return into(at, raw, "a string")
+		return unmarshalAs(at, raw, "a string")
 	case **uint32:
-		return into(at, raw, "a whole number from 0 to 4294967295")
+		return unmarshalAs(at, raw, "an integer from 0 to 4294967295")
 	case *uint8:
-		return into(at, raw, "a whole number from 0 to 255")
+		return unmarshalAs(at, raw, "an integer from 0 to 255")
 	case *bool:
-		return into(at, raw, "true or false")
+		return unmarshalAs(at, raw, "true or false")
 	case **time.Time:
 		var t time.Time
 		t, err = readTime(raw)
@@ -128,7 +127,7 @@ func (m member) read(raw jsontext.Value) (err error) {
 		at.of.MessageAnnotations[at.name], err = at.read(raw)
 	case plainID:
 		if *at.id, err = readText(raw); err != nil {
-			err = fmt.Errorf("%w; for an id that is no text use message_id_amqp, such as {\"ulong\":42}", err)
+			err = fmt.Errorf("%w; for an id that is not a string, use message_id_amqp, such as {\"ulong\":42}", err)
 		}
 	case typedID:
 		return at.read(raw)
@@ -143,9 +142,9 @@ func (m member) read(raw jsontext.Value) (err error) {
 func (m member) write() (any, error) {
 	switch at := m.at.(type) {
 	case *uint8:
-		return unless(*at == defaultPriority, *at), nil
+		return omitDefault(*at == defaultPriority, *at), nil
 	case *time.Duration:
-		return unless(*at <= 0, at.String()), nil
+		return omitDefault(*at <= 0, at.String()), nil
 	case **time.Time:
 		if *at != nil {
 			return formatTime(**at), nil
@@ -167,13 +166,13 @@ func (m member) write() (any, error) {
 	case annotation:
 	default:
 		v := reflect.ValueOf(at).Elem()
-		return unless(v.IsZero(), v.Interface()), nil
+		return omitDefault(v.IsZero(), v.Interface()), nil
 	}
 
 	return nil, nil
 }
 
-func unless(absent bool, v any) any {
+func omitDefault(absent bool, v any) any {
 	if absent {
 		return nil
 	}
@@ -182,12 +181,12 @@ func unless(absent bool, v any) any {
 
 func (id plainID) write() any {
 	text, ok := (*id.id).(string)
-	return unless(!ok || !utf8.ValidString(text), text)
+	return omitDefault(!ok || !utf8.ValidString(text), text)
 }
 
 func (id typedID) read(raw jsontext.Value) error {
 	if *id.id != nil {
-		return errors.New("give message_id or message_id_amqp, not both")
+		return errors.New("set message_id or message_id_amqp, not both")
 	}
 	if raw.Kind() != jsontext.KindBeginObject { // 42 would be a long, which AMQP does not allow as an id
 		return errors.New("must be an object with one name: ulong, uuid, binary_hex or string")
@@ -209,7 +208,7 @@ func (id typedID) write() (any, error) {
 
 func readProperties(raw jsontext.Value) (map[string]any, error) {
 	var values map[string]jsontext.Value
-	if err := into(&values, raw, "an object"); err != nil {
+	if err := unmarshalAs(&values, raw, "an object"); err != nil {
 		return nil, err
 	}
 	properties := make(map[string]any, len(values))
@@ -230,5 +229,5 @@ func writeProperties(properties map[string]any) (any, error) {
 			return nil, fmt.Errorf("%q: %w", name, err)
 		}
 	}
-	return unless(len(out) == 0, out), nil
+	return omitDefault(len(out) == 0, out), nil
 }

@@ -57,12 +57,12 @@ func TestDecode_NamesInvalidMember(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		`{"mesage_id":"a"}`:                                "mesage_id",
-		`{"body":"a","body_b64":"YQ=="}`:                   "give one of",
+		`{"body":"a","body_b64":"YQ=="}`:                   "set only one of",
 		`{"message_id":"a","message_id_amqp":{"ulong":1}}`: "not both",
 		`{"application_properties":{"p":{"int":"x"}}}`:     `"p"`,
 		`{"ttl":"P1M"}`:                                    "not a duration",
-		`{"ttl":"P10675199DT2H48M5S"}`:                     "longer than 292 years",
-		`{} {}`:                                            "something follows",
+		`{"ttl":"P10675199DT2H48M5S"}`:                     "maximum duration of 292 years",
+		`{} {}`:                                            "unexpected data",
 		`[1]`:                                              "not a message line",
 		`{"message_id_amqp":{"map":[[[1],2]]}}`:            "key",
 	} {
@@ -87,12 +87,12 @@ func TestMembers_AreDocumented(t *testing.T) {
 func TestDecode_ErrorMessages(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, line, want string }{
-		{"a number for an id", `{"message_id":17}`, `message_id: must be a string, and is a number; for an id that is no text use message_id_amqp, such as {"ulong":42}`},
-		{"text for a priority", `{"priority":"high"}`, `priority: must be a whole number from 0 to 255, and is a string`},
-		{"a priority that is too high", `{"priority":256}`, `priority: must be a whole number from 0 to 255, and is a number`},
-		{"text for a flag", `{"durable":"yes"}`, `durable: must be true or false, and is a string`},
-		{"an array for properties", `{"application_properties":[1]}`, `application_properties: must be an object, and is an array`},
-		{"another case", `{"Message_ID":"1"}`, `there is no member "Message_ID". The members are ` + strings.Join(messagejson.Members(), ", ")},
+		{"a number for an id", `{"message_id":17}`, `message_id: must be a string, not a number; for an id that is not a string, use message_id_amqp, such as {"ulong":42}`},
+		{"text for a priority", `{"priority":"high"}`, `priority: must be an integer from 0 to 255, not a string`},
+		{"a priority that is too high", `{"priority":256}`, `priority: must be an integer from 0 to 255, not a number`},
+		{"text for a flag", `{"durable":"yes"}`, `durable: must be true or false, not a string`},
+		{"an array for properties", `{"application_properties":[1]}`, `application_properties: must be an object, not an array`},
+		{"another case", `{"Message_ID":"1"}`, `unknown member "Message_ID". The members are ` + strings.Join(messagejson.Members(), ", ")},
 		{"a line cut short", `{"message_id":"1"`, `not a message line: unexpected end of JSON; check for a missing quote or brace`},
 		{"no JSON", `{message_id:1}`, `not a message line: invalid JSON at byte 2 of the message`},
 		{"text", `"hello"`, `not a message line: expected an object, found a string`},
@@ -103,18 +103,18 @@ func TestDecode_ErrorMessages(t *testing.T) {
 		{"no time", `{"creation_time":"today"}`, `creation_time: "today" is not a time such as 2026-11-30T08:15:00Z`},
 		{"no time for the queue", `{"scheduled_enqueue_time":"tomorrow"}`, `scheduled_enqueue_time: "tomorrow" is not a time such as 2026-11-30T08:15:00Z`},
 		{"no duration", `{"ttl":"soon"}`, `ttl: "soon" is not a duration such as 90s, PT1M30S or P1D`},
-		{"a time to live that would arrive as 10 days", `{"ttl":"P60D"}`, `ttl: a time to live of 1440h0m0s, which cannot be sent: give one from 1ms to 1193h2m47.295s (49 days), or none`},
-		{"a negative time to live", `{"ttl":"-1s"}`, `ttl: a time to live of -1s, which cannot be sent: give one from 1ms to 1193h2m47.295s (49 days), or none`},
-		{"a whole number that would be rounded", `{"application_properties":{"p":9223372036854775809}}`, `application_properties: "p": 9223372036854775809 is beyond the whole numbers from -9223372036854775808 to 9223372036854775807: give it a type, such as {"ulong":1} or {"double":1}`},
+		{"a time to live that would arrive as 10 days", `{"ttl":"P60D"}`, `ttl: a time to live of 1440h0m0s, which cannot be sent: use one from 1ms to 1193h2m47.295s (49 days), or none`},
+		{"a negative time to live", `{"ttl":"-1s"}`, `ttl: a time to live of -1s, which cannot be sent: use one from 1ms to 1193h2m47.295s (49 days), or none`},
+		{"an integer that would be rounded", `{"application_properties":{"p":9223372036854775809}}`, `application_properties: "p": 9223372036854775809 is outside the integer range -9223372036854775808 to 9223372036854775807: give it a type, such as {"ulong":1} or {"double":1}`},
 		{"no map", `{"footer":1}`, `footer: want a map such as {"map":[[{"symbol":"x"},1]]}`},
-		{"an int that is too large", `{"application_properties":{"p":{"int":2147483648}}}`, `application_properties: "p": int: "2147483648" is not a whole number from -2147483648 to 2147483647`},
-		{"a negative ulong", `{"message_id_amqp":{"ulong":-1}}`, `message_id_amqp: ulong: "-1" is not a whole number from 0 to 18446744073709551615`},
+		{"an int that is too large", `{"application_properties":{"p":{"int":2147483648}}}`, `application_properties: "p": int: "2147483648" is not an integer from -2147483648 to 2147483647`},
+		{"a negative ulong", `{"message_id_amqp":{"ulong":-1}}`, `message_id_amqp: ulong: "-1" is not an integer from 0 to 18446744073709551615`},
 		{"a member twice", `{"message_id":"1","body":"x","message_id":"2"}`, `message_id is given twice`},
-		{"a property twice", `{"application_properties":{"a":1,"\u0061":2}}`, `application_properties: an object has one name twice`},
-		{"half a surrogate pair", `{"message_id":"\ud800"}`, `message_id: a text has bytes or half a surrogate pair that UTF-8 cannot hold; give it in a form in base64`},
-		{"half a surrogate pair in a text for a body", `{"body":"\ud800"}`, `body: a text has bytes or half a surrogate pair that UTF-8 cannot hold; give it in a form in base64`},
-		{"bytes that are no text", "{\"subject\":\"\xff\"}", `subject: a text has bytes or half a surrogate pair that UTF-8 cannot hold; give it in a form in base64`},
-		{"a double that is too large", `{"application_properties":{"p":1e999}}`, `application_properties: "p": 1e999 is a number that no double can hold`},
+		{"a property twice", `{"application_properties":{"a":1,"\u0061":2}}`, `application_properties: an object has a duplicate name`},
+		{"half a surrogate pair", `{"message_id":"\ud800"}`, `message_id: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`},
+		{"half a surrogate pair in a text for a body", `{"body":"\ud800"}`, `body: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`},
+		{"bytes that are no text", "{\"subject\":\"\xff\"}", `subject: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`},
+		{"a double that is too large", `{"application_properties":{"p":1e999}}`, `application_properties: "p": 1e999 is outside the range of a double`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

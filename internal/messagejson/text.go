@@ -10,16 +10,16 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// into reads plain JSON of the kind that want names.
-func into(at any, raw jsontext.Value, want string) error {
+// unmarshalAs unmarshals plain JSON. Want names the expected type for the error.
+func unmarshalAs(at any, raw jsontext.Value, want string) error {
 	if json.Unmarshal(raw, at) != nil {
-		return fmt.Errorf("must be %s, and is %s", want, kindName(raw.Kind()))
+		return fmt.Errorf("must be %s, not %s", want, kindName(raw.Kind()))
 	}
 	return nil
 }
 
 func readText(raw jsontext.Value) (text string, err error) {
-	err = into(&text, raw, "a string")
+	err = unmarshalAs(&text, raw, "a string")
 	return text, err
 }
 
@@ -34,7 +34,7 @@ func readBase64(raw jsontext.Value) ([]byte, error) {
 func decodeBase64(text string) ([]byte, error) {
 	b, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		return nil, fmt.Errorf("%q is not base64", shortened(text))
+		return nil, fmt.Errorf("%q is not base64", truncate(text))
 	}
 	return b, nil
 }
@@ -51,20 +51,20 @@ func decodeTime(text string) (time.Time, error) {
 	// RFC 3339 allows a space for the T, and .NET and SQL tools write one.
 	t, err := time.Parse(time.RFC3339Nano, strings.Replace(text, " ", "T", 1))
 	if err != nil {
-		return t, fmt.Errorf("%q is not a time such as 2026-11-30T08:15:00Z", shortened(text))
+		return t, fmt.Errorf("%q is not a time such as 2026-11-30T08:15:00Z", truncate(text))
 	}
 	return t, nil
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
-// shortened truncates a long value for use in an error.
-func shortened(text string) string {
-	const most = 40
-	if len(text) <= most {
+// truncate truncates a long value for use in an error.
+func truncate(text string) string {
+	const limit = 40
+	if len(text) <= limit {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + "..."
+	return strings.ToValidUTF8(text[:limit], "") + "..."
 }
 
 // kindName names a kind of JSON value in a sentence.

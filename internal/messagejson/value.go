@@ -41,12 +41,12 @@ func fromPlain(v any) (any, error) {
 		}
 		if !strings.ContainsAny(v.String(), ".eE") {
 			return nil, fmt.Errorf(
-				"%s is beyond the whole numbers from %d to %d: give it a type, such as {\"ulong\":1} or {\"double\":1}",
-				shortened(v.String()), math.MinInt64, math.MaxInt64)
+				"%s is outside the integer range %d to %d: give it a type, such as {\"ulong\":1} or {\"double\":1}",
+				truncate(v.String()), math.MinInt64, math.MaxInt64)
 		}
 		f, err := v.Float64()
 		if err != nil {
-			return nil, fmt.Errorf("%s is a number that no double can hold", shortened(v.String()))
+			return nil, fmt.Errorf("%s is outside the range of a double", truncate(v.String()))
 		}
 		return f, nil
 	case []any:
@@ -136,7 +136,7 @@ func decodeScalar(name, text string) (any, error) {
 	case "uuid":
 		b, err := hex.DecodeString(strings.ReplaceAll(text, "-", ""))
 		if err != nil || len(b) != len(amqp.UUID{}) {
-			return nil, fmt.Errorf("uuid: %q is not a UUID", shortened(text))
+			return nil, fmt.Errorf("uuid: %q is not a UUID", truncate(text))
 		}
 		return amqp.UUID(b), nil
 	case "timestamp":
@@ -146,7 +146,7 @@ func decodeScalar(name, text string) (any, error) {
 	case "binary_hex":
 		b, err := hex.DecodeString(text)
 		if err != nil {
-			return nil, fmt.Errorf("%q is not hexadecimal, two digits for each byte", shortened(text))
+			return nil, fmt.Errorf("%q is not hexadecimal, two digits for each byte", truncate(text))
 		}
 		return b, nil
 	}
@@ -154,7 +154,7 @@ func decodeScalar(name, text string) (any, error) {
 	return decodeNumber(name, text)
 }
 
-// decodeNumber reads a number of a type that has its AMQP name.
+// decodeNumber parses a number of the named AMQP type.
 func decodeNumber(name, text string) (any, error) {
 	numbers := []any{
 		int8(0),
@@ -170,23 +170,23 @@ func decodeNumber(name, text string) (any, error) {
 	}
 	i := slices.IndexFunc(numbers, func(n any) bool { return body.TypeName(n) == name })
 	if i < 0 {
-		return nil, fmt.Errorf("%q is not a type that messages can carry here", name)
+		return nil, fmt.Errorf("%q is not a supported AMQP type", name)
 	}
 
 	v := reflect.New(reflect.TypeOf(numbers[i])).Elem()
-	bits, want := v.Type().Bits(), "a number that it can hold"
+	bits, want := v.Type().Bits(), "a number within its range"
 	var err error
 	switch {
 	case v.CanInt():
 		var n int64
 		n, err = strconv.ParseInt(text, 10, bits)
 		v.SetInt(n)
-		want = fmt.Sprintf("a whole number from %d to %d", int64(-1)<<(bits-1), int64(1)<<(bits-1)-1)
+		want = fmt.Sprintf("an integer from %d to %d", int64(-1)<<(bits-1), int64(1)<<(bits-1)-1)
 	case v.CanUint():
 		var n uint64
 		n, err = strconv.ParseUint(text, 10, bits)
 		v.SetUint(n)
-		want = fmt.Sprintf("a whole number from 0 to %d", uint64(math.MaxUint64)>>(64-bits))
+		want = fmt.Sprintf("an integer from 0 to %d", uint64(math.MaxUint64)>>(64-bits))
 	default:
 		var f float64
 		f, err = strconv.ParseFloat(text, bits)
@@ -194,13 +194,13 @@ func decodeNumber(name, text string) (any, error) {
 	}
 
 	if err != nil {
-		return nil, fmt.Errorf("%s: %q is not %s", name, shortened(text), want)
+		return nil, fmt.Errorf("%s: %q is not %s", name, truncate(text), want)
 	}
 
 	return v.Interface(), nil
 }
 
-// encodeValue returns what json.Marshal writes for v so that decodeValue gives v back.
+// encodeValue returns a JSON-encodable value from which decodeValue restores v.
 func encodeValue(v any) (any, error) {
 	switch v := v.(type) {
 	case nil, bool, int64:
@@ -214,10 +214,10 @@ func encodeValue(v any) (any, error) {
 		return int64(v), nil
 	case int8, int16, int32, uint8, uint16, uint32, uint64:
 		return typed(body.TypeName(v), v), nil
-	case float32, float64: // always with the type, since a whole number would come back as a long
+	case float32, float64: // always typed, or an integral value would decode as a long
 		text := fmt.Sprint(v)
 		if f := reflect.ValueOf(v).Float(); math.IsNaN(f) || math.IsInf(f, 0) {
-			return typed(body.TypeName(v), text), nil // JSON has no number for it
+			return typed(body.TypeName(v), text), nil // not representable as a JSON number
 		}
 		return typed(body.TypeName(v), json.Number(text)), nil
 	case amqp.Symbol:
@@ -253,7 +253,7 @@ func encodeList(list reflect.Value) (any, error) {
 	return out, nil
 }
 
-// encodeMap writes the pairs in a fixed order, so that equal maps give equal lines.
+// encodeMap sorts the pairs, so the output is deterministic.
 func encodeMap(m reflect.Value) (any, error) {
 	pairs := make([][2]any, 0, m.Len())
 	for it := m.MapRange(); it.Next(); {

@@ -20,26 +20,25 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// The bounds of the service.
+// Cosmos DB limits.
 const (
-	// MaxBytes is the size of an item, and of a request, that the service takes: 2 MB.
+	// MaxBytes is the maximum size of an item or a request: 2 MB.
 	MaxBytes = 2 << 20
-	// MaxOperations is how many operations the service takes in one batch.
+	// MaxOperations is the maximum number of operations in a transactional batch.
 	MaxOperations = 100
 	// maxTTL is the longest time to live.
 	maxTTL = math.MaxInt32 * time.Second
-	// maxDepth is how deep the service lets a document nest, itself counted as one.
+	// maxDepth is the maximum nesting depth, counting the document itself.
 	maxDepth = 128
 	// contentLevel is the level that the store adds: the content is a member of the document.
 	contentLevel = 1
-	// recordLevel are the levels above a member of the inbox record.
+	// recordLevel is the number of levels that enclose an inbox record member.
 	recordLevel = 2
-	// maxType is the longest name of a type in bytes.
+	// maxType limits a type name, in bytes.
 	maxType = 128
 )
 
-// The members that the store writes into every document, beside the partition key value and the
-// content.
+// Members that the store adds to every document, besides the partition key and the content.
 const (
 	MemberID      = "id"
 	MemberType    = "type"
@@ -48,7 +47,7 @@ const (
 	MemberTTL     = "ttl"
 )
 
-// The documents that the store keeps beside those of a handler, by name and type.
+// Names and types of the store's internal documents.
 const (
 	PartInboxRecord = "inbox-record"
 	TypeInboxRecord = "inboxRecord"
@@ -63,14 +62,14 @@ func Check(c worker.Commit) error {
 		return HandlerFault("%v", err)
 	}
 	if problem := IDProblem(c.DocumentID); problem != "" {
-		return Never(reason.NeverStorable, "The document id %+q %s. Take it from package identity.",
+		return Never(reason.NeverStorable, "The document id %+q %s. Derive it with package identity.",
 			c.DocumentID, problem)
 	}
 
 	for _, d := range c.Documents {
 		if d.Name == PartInboxRecord || d.Name == PartOutbox {
 			return HandlerFault(
-				"a document with the name %+q, which belongs to the store's own documents. Give it another name",
+				"a document with the name %+q, which is reserved for the store. Use another name",
 				d.Name)
 		}
 		if problem := TypeProblem(d.Type); problem != "" {
@@ -110,7 +109,7 @@ func TypeProblem(name string) string {
 	case !utf8.ValidString(name):
 		return "is not UTF-8 text"
 	case len(name) > maxType:
-		return fmt.Sprintf("has %d bytes, and may have %d", len(name), maxType)
+		return fmt.Sprintf("has %d bytes; the limit is %d", len(name), maxType)
 	case strings.HasPrefix(name, "_"), slices.Contains(members, name):
 		return "is reserved"
 	}
@@ -139,18 +138,17 @@ func IDProblem(id string) string {
 	case id == ".", id == "..":
 		return "addresses another resource"
 	case len(id) > identity.MaxPartID:
-		return fmt.Sprintf("has %d bytes, and may have %d", len(id), identity.MaxPartID)
+		return fmt.Sprintf("has %d bytes; the limit is %d", len(id), identity.MaxPartID)
 	case strings.HasSuffix(id, " "): // the gateway trims it and then rejects the signature
 		return "ends with a space"
 	case !utf8.ValidString(id), strings.ContainsAny(id, `/\?#%"`),
 		strings.ContainsFunc(id, func(r rune) bool { return !unicode.IsPrint(r) }):
-		return "holds a character that must be escaped"
+		return "contains a character that must be escaped"
 	}
 	return ""
 }
 
-// HandlerFault is the error for effects that no message could make storable: the handler made them
-// so.
+// HandlerFault returns the error for effects that are invalid regardless of the message.
 func HandlerFault(format string, args ...any) error {
 	return Never(
 		reason.InvalidEffects,
@@ -167,18 +165,18 @@ func TooMuch(changes bool, format string, args ...any) error {
 	return Never(reason.TooLarge, "The handler returned "+format+".", args...)
 }
 
-// Never is the error for a message that can never be stored, with a code of package reason.
+// Never returns the error for a permanently unstorable message. The code is from package reason.
 func Never(code, format string, args ...any) error {
 	return &worker.UnstorableError{Reason: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-// TargetMissing is the error for a patch of a document that is not stored. It may come later, as
-// when messages overtake each other, so the message is tried again.
+// TargetMissing returns the error for a patch of a missing document. The message is retried,
+// because the one that creates the document may arrive out of order.
 func TargetMissing(id string) error {
 	return &worker.UncertainError{
 		Reason: reason.ChangeTargetMissing,
 		Detail: fmt.Sprintf("Document %+q, which the message changes, is not stored. "+
-			"Nothing of this message was stored. When the document has come, or was created by hand, reprocess this message.", id),
+			"Nothing was committed. Reprocess this message once the document exists.", id),
 	}
 }
 
@@ -212,7 +210,7 @@ func CheckPatch(c worker.Change) error {
 	for _, o := range c.Operations {
 		value, err := json.Marshal(o.Value)
 		if err != nil {
-			return HandlerFault("a patch of document %+q at %s whose value is no JSON: %v", c.ID, o.Path, err)
+			return HandlerFault("a patch of document %+q at %s whose value is not JSON: %v", c.ID, o.Path, err)
 		}
 		rounded, err := fingerprint.Inexact(value, maxDepth-contentLevel)
 		switch {
@@ -220,8 +218,7 @@ func CheckPatch(c worker.Change) error {
 			return HandlerFault("a patch of document %+q at %s whose value cannot be stored: %v", c.ID, o.Path, err)
 		case len(rounded) > 0:
 			return HandlerFault(
-				"a patch of document %+q at %s with the number %s, which the store would round. Give it as a string, or replace the "+
-					"whole document",
+				"a patch of document %+q at %s with the number %s, which the store would round. Use a string, or replace the whole document",
 				c.ID,
 				o.Path,
 				rounded[0].Text,
@@ -243,9 +240,7 @@ func Reached(document []byte, v worker.Version) (bool, error) {
 	if json.Unmarshal(raw, &stored) != nil || stored == nil {
 		return false, &worker.UncertainError{
 			Reason: reason.InvalidEffects,
-			Detail: fmt.Sprintf("Document %+q has a version at %s "+
-				"that is no number, so that nobody can tell whether this message is newer. Nothing of it was stored. Write a number there or remove it, "+
-				"or correct the path in the handler, and reprocess this message.", v.Document, v.Path),
+			Detail: fmt.Sprintf("Document %+q has a version at %s that is not a number, so it cannot be compared. Nothing was committed. Correct or remove the value, or fix the path in the handler, then reprocess this message.", v.Document, v.Path),
 		}
 	}
 	return *stored >= float64(v.Value), nil

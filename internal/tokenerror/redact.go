@@ -9,7 +9,8 @@ const placeholder = "<redacted>"
 
 var (
 	jwt = regexp.MustCompile(`eyJ[\w-]+(\.[\w-]*)*`)
-	// labelled matches name=value and "name":"value". A bare "token: ..." is usually a wrapped error.
+	// labelled matches name=value and "name":"value". A bare "token: ..." is usually a wrapped
+	// error.
 	labelled = regexp.MustCompile(
 		`(?i)((?:token|secret|password|assertion|key|sig)(?:\s*=\s*|\\?["']\s*:\s*))("[^"]*"|'[^']*'|[^\s&;,}]+)`)
 	scheme   = regexp.MustCompile(`(\b(?:Bearer|Basic) )\S+`)

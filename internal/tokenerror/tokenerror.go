@@ -1,5 +1,5 @@
-// Package tokenerror summarises credential errors without secrets. azidentity quotes whole responses
-// from the identity endpoint, and a custom credential may quote anything.
+// Package tokenerror summarises credential errors without secrets. azidentity quotes whole
+// responses from the identity endpoint, and a custom credential may quote anything.
 package tokenerror
 
 import (
@@ -8,8 +8,7 @@ import (
 )
 
 // Fix is the advice for a failure to acquire a token.
-const Fix = "Sign in with az login, or give an identity: AZURE_CLIENT_ID for a managed one, AZURE_TENANT_ID and AZURE_CLIENT_SECRET besides for a " +
-	"service principal. AZURE_TOKEN_CREDENTIALS says which kinds are tried"
+const Fix = "Sign in with az login, or configure an identity: AZURE_CLIENT_ID for a managed identity, plus AZURE_TENANT_ID and AZURE_CLIENT_SECRET for a service principal. AZURE_TOKEN_CREDENTIALS selects the credential types to try"
 
 // Is reports whether err is a failure to acquire a token. It checks the same marker method as the
 // Azure SDKs.

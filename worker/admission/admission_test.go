@@ -264,11 +264,11 @@ func TestConfig_ReportsAllProblems(t *testing.T) {
 		require.ErrorContains(t, admission.Config{Consumer: consumer}.Validate(), "consumer")
 	}
 
-	require.ErrorContains(t, admission.Config{Ignore: []string{"/a"}, Only: []string{"/a/b"}}.Validate(), "never count")
+	require.ErrorContains(t, admission.Config{Ignore: []string{"/a"}, Only: []string{"/a/b"}}.Validate(), "has no effect")
 	_, err = admission.New(admission.Config{Content: "xml"})
 	require.ErrorContains(t, err, "xml")
-	require.ErrorContains(t, admission.Config{Ignore: []string{"/sentAt\r"}}.Validate(), "nobody sees")
-	require.ErrorContains(t, admission.Config{Only: []string{"/a\n"}}.Validate(), "nobody sees")
+	require.ErrorContains(t, admission.Config{Ignore: []string{"/sentAt\r"}}.Validate(), "invisible character")
+	require.ErrorContains(t, admission.Config{Only: []string{"/a\n"}}.Validate(), "invisible character")
 	require.NoError(t, admission.Config{Consumer: "Zoë & 二"}.Validate())
 	require.NoError(t, admission.Config{}.Validate())
 	require.NoError(t, admission.Config{Content: admission.Bytes, KeySource: admission.FromCloudEvents()}.Validate())
@@ -279,7 +279,7 @@ func TestAdmit_ExplainsOffsetsAfterUnwrapping(t *testing.T) {
 	m.ApplicationProperties = map[string]any{"Content-Encoding": "gzip"}
 	_, refusal := newAdmitter(t, admission.Config{}).Admit(m)
 	require.Equal(t, reason.NotJSON, refusal.Reason)
-	require.Contains(t, refusal.Detail, "Offsets count in the content")
+	require.Contains(t, refusal.Detail, "Offsets refer to the content")
 }
 
 // TestAdmit_MemoryIsLinear counts all that is ever allocated for messages of a

@@ -27,7 +27,7 @@ type Admitter struct {
 	cfg        Config
 	hasher     *fingerprint.Hasher
 	parameters fingerprint.Parameters
-	requests   *Admitter // for messages that stand for a request
+	requests   *Admitter // admits messages built from a worker.Request
 }
 
 // New returns an Admitter, or an error that lists every problem in cfg.
@@ -79,7 +79,7 @@ func (a *Admitter) examine(m *azservicebus.ReceivedMessage) (msg Message, refusa
 		return a.requests.examine(m)
 	}
 
-	msg = facts(m)
+	msg = metadataOf(m)
 	unreadable = a.read(m, &msg)
 	if unreadable != nil && a.identityInBody(msg) {
 		return msg, unreadable, unreadable
@@ -116,7 +116,7 @@ func (a *Admitter) read(m *azservicebus.ReceivedMessage, msg *Message) *reason.R
 		return nil
 	}
 
-	msg.Body, msg.envelope, refusal = part(*msg, a.parameters)
+	msg.Body, msg.envelope, refusal = selectContent(*msg, a.parameters)
 	if refusal != nil {
 		return refusal
 	}
@@ -138,7 +138,7 @@ func (a *Admitter) read(m *azservicebus.ReceivedMessage, msg *Message) *reason.R
 		refusal = a.notObject(msg.Body)
 	}
 	if decoded.Unwrapped || decoded.Gunzipped || a.cfg.Envelope == MassTransit {
-		refusal.Detail += " Offsets count in the content, after its envelope or compression was removed."
+		refusal.Detail += " Offsets refer to the content after its envelope or compression was removed."
 	}
 	if a.parameters.Part == fingerprint.PartData && !binaryEvent(msg.ApplicationProperties) {
 		refusal.Detail += " The body here is the data of the CloudEvent, without its envelope."
@@ -181,9 +181,9 @@ func (a *Admitter) notObject(content []byte) *reason.Refusal {
 // jsonSpace is JSON's whitespace.
 const jsonSpace = " \t\r\n"
 
-// part returns the content that the parameters select and its envelope. Without an envelope, both
-// are the same.
-func part(msg Message, r fingerprint.Parameters) (content, envelope []byte, refusal *reason.Refusal) {
+// selectContent returns the content that the parameters select and its envelope. Without an
+// envelope, both are the same.
+func selectContent(msg Message, r fingerprint.Parameters) (content, envelope []byte, refusal *reason.Refusal) {
 	content = msg.whole
 	unwrapped := false
 	if r.Unwrap {
@@ -227,7 +227,7 @@ func (a *Admitter) Content(m Message, r fingerprint.Parameters) ([]byte, error) 
 	if m.whole == nil {
 		return m.Body, nil
 	}
-	content, _, refusal := part(m, r)
+	content, _, refusal := selectContent(m, r)
 	if refusal != nil {
 		return nil, refusal
 	}

@@ -56,8 +56,8 @@ func (m Message) attribute(name string) (string, *reason.Refusal) {
 	return found, nil
 }
 
-// binaryEvent reports whether a message is an event in binary mode: its attributes are properties,
-// its body is the data.
+// binaryEvent reports whether a message is a binary-mode CloudEvent, which has its attributes in
+// properties and its data in the body.
 func binaryEvent(props map[string]any) bool {
 	for _, prefix := range eventPrefixes {
 		for _, name := range []string{"specversion", "id", "source"} {
@@ -71,7 +71,7 @@ func binaryEvent(props map[string]any) bool {
 
 // eventKey builds a key from an event's source and ID.
 func eventKey(msg Message) (identity.Key, *reason.Refusal) {
-	if !binaryEvent(msg.ApplicationProperties) && !hasVersion(msg.envelope) {
+	if !binaryEvent(msg.ApplicationProperties) && !hasSpecVersion(msg.envelope) {
 		return identity.Key{}, noKey(
 			reason.MissingMessageID,
 			"CloudEvent's source and id",
@@ -98,13 +98,13 @@ func eventKey(msg Message) (identity.Key, *reason.Refusal) {
 	return k, nil
 }
 
-// hasVersion reports whether a body is an event in structured mode.
-func hasVersion(envelope []byte) bool {
+// hasSpecVersion reports whether a body is an event in structured mode.
+func hasSpecVersion(envelope []byte) bool {
 	_, ok := fingerprint.Extract(envelope, "/specversion")
 	return ok
 }
 
-// eventData returns the data of an event in structured mode. The envelope is checked JSON.
+// eventData returns the data of a structured-mode event. The envelope must be valid JSON.
 func eventData(envelope []byte) ([]byte, *reason.Refusal) {
 	if jsonKind(envelope) == "an array" {
 		return nil, reason.Refuse(

@@ -165,7 +165,7 @@ func (c Config) validateConsumer() error {
 	case len(c.Consumer) > maxConsumerBytes:
 		return fmt.Errorf("consumer has %d bytes; at most %d are allowed", len(c.Consumer), maxConsumerBytes)
 	case strings.TrimSpace(c.Consumer) != c.Consumer:
-		return fmt.Errorf("consumer %q begins or ends with a blank", c.Consumer)
+		return fmt.Errorf("consumer %q has leading or trailing whitespace", c.Consumer)
 	}
 
 	return nil

@@ -29,7 +29,7 @@ func explain(err error, content []byte) *reason.Refusal {
 	case reason.InvalidUTF8:
 		detail = "is not valid UTF-8: " + p.Cause + where + ". The sender must encode its text as UTF-8."
 	case reason.DuplicateName:
-		detail = "has an object that names one member twice" + where + ", which parsers resolve differently. " +
+		detail = "has a duplicate member name" + where + ", which parsers resolve differently. " +
 			"The sender must send each member once."
 	case reason.TooDeep:
 		detail = fmt.Sprintf("nests objects and arrays deeper than %d levels%s, the limit of the store. "+

@@ -53,7 +53,7 @@ func (s source) find(m *azservicebus.ReceivedMessage, msg Message) (k identity.K
 	case formProperty:
 		switch v := msg.ApplicationProperties[s.name].(type) {
 		case nil:
-			return k, "there is no application property of this name" + otherCase(msg.ApplicationProperties, s.name)
+			return k, "there is no application property of this name" + caseHint(msg.ApplicationProperties, s.name)
 		case string:
 			return identity.Text(v), ""
 		default:
@@ -112,16 +112,16 @@ func noMessageID(msg Message) *reason.Refusal {
 		)
 	}
 	hint := ""
-	if binaryEvent(msg.ApplicationProperties) || hasVersion(msg.whole) {
+	if binaryEvent(msg.ApplicationProperties) || hasSpecVersion(msg.whole) {
 		hint = ". It is a CloudEvent, as Dapr sends them: with WORKER_KEY=cloudevents (in Go, FromCloudEvents) " +
 			"the source and id of the event are the key, and the message can be reprocessed"
 	}
 	return noKey(reason.MissingMessageID, "MessageId", "the message has no MessageId"+hint)
 }
 
-// otherCase returns a hint if a property differs from name only in case, as happens through HTTP
+// caseHint returns a hint if a property differs from name only in case, as happens through HTTP
 // bridges.
-func otherCase(props map[string]any, name string) string {
+func caseHint(props map[string]any, name string) string {
 	found := ""
 	for other, v := range props {
 		if v != nil && strings.EqualFold(other, name) && (found == "" || other < found) {

@@ -20,9 +20,9 @@ type Message struct {
 	// Key identifies the message for this consumer, and DocumentID is the key's document id.
 	Key        identity.Key
 	DocumentID string
-	// Partition is the partition key value under which the record and the effects of the message
-	// are stored. It is DocumentID unless [Config.Partition] says otherwise. A numeric or hierarchical
-	// key is a JSON array such as ["contoso",42]; see [Message.PartitionValues].
+	// Partition is the partition key value for the message's inbox record and effects. It defaults
+	// to DocumentID; see [Config.Partition]. A numeric or hierarchical key is a JSON array such as
+	// ["contoso",42]; see [Message.PartitionValues].
 	Partition string
 	// Body is the content, verbatim except that any envelope, compression and byte order mark are
 	// removed. It may alias the received message and must not be modified.
@@ -101,7 +101,7 @@ type StateReader interface {
 // unchanged, and it counts as a store failure.
 func (m Message) Read(ctx context.Context, id string) (State, error) {
 	if m.Reader == nil {
-		return State{}, errors.New("admission: this message has no Reader, which a worker sets: set one in the test")
+		return State{}, errors.New("admission: the message has no Reader; set one when calling a handler outside a worker")
 	}
 	return m.Reader.Read(ctx, id)
 }
@@ -114,8 +114,8 @@ func (m Message) IdempotencyKey(name string) string {
 	return identity.PartDocumentID(m.Key.DocumentID(), name)
 }
 
-// facts copies a message's metadata.
-func facts(m *azservicebus.ReceivedMessage) Message {
+// metadataOf copies a message's metadata.
+func metadataOf(m *azservicebus.ReceivedMessage) Message {
 	msg := Message{
 		MessageID:             m.MessageID,
 		CorrelationID:         text(m.CorrelationID),

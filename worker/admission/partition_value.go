@@ -21,7 +21,8 @@ import (
 const (
 	// maxPartitionBytes is Cosmos DB's limit on a partition key.
 	maxPartitionBytes = 2048
-	// maxPartitionNumber is the largest integer that no neighbour rounds to: Cosmos DB hashes doubles.
+	// maxPartitionNumber is the largest integer that no neighbour rounds to: Cosmos DB hashes
+	// doubles.
 	maxPartitionNumber = 1<<53 - 1
 )
 

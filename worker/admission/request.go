@@ -6,8 +6,8 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// isRequest reports whether m stands for a worker.Request. Its MessageId is then an [identity.Key],
-// a type that no message from a broker can have.
+// isRequest reports whether m was built from a worker.Request. Its MessageId is then an
+// [identity.Key], a type that no message from a broker can have.
 func isRequest(m *azservicebus.ReceivedMessage) bool {
 	if m.RawAMQPMessage == nil || m.RawAMQPMessage.Properties == nil {
 		return false

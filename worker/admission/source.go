@@ -114,7 +114,7 @@ func (s source) validate(setting string) error {
 }
 
 var errInvisible = errors.New(
-	"has a line feed or another character that nobody sees, perhaps from the file it was copied from")
+	"has a line feed or another invisible character; check the file it was copied from")
 
 // invisible reports whether text contains invalid UTF-8 or a non-printing character. Such a setting
 // would match nothing, for no visible reason.

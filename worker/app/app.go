@@ -4,7 +4,11 @@
 //	package main
 //
 //	func main() {
-//		app.Main(app.Program{Name: "shop-payments", Handler: worker.HandlerFunc(payment), Types: []string{"payment", "entry"}})
+//		app.Main(app.Program{
+//			Name:    "shop-payments",
+//			Handler: worker.HandlerFunc(payment),
+//			Types:   []string{"payment", "entry"},
+//		})
 //	}
 //
 // See docs/examples/payments for a complete program. To embed only the engine, use package worker.
@@ -24,7 +28,7 @@ import (
 // Main executes the command line of this process for p and exits with its exit code.
 func Main(p Program) {
 	os.Exit(Run(context.Background(), p, Process{
-		Command: typed(os.Args[0]),
+		Command: invokedName(os.Args[0]),
 		Args:    os.Args[1:],
 		Environ: os.Environ(),
 		Stdin:   os.Stdin,

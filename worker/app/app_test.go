@@ -84,5 +84,5 @@ func TestProgram_NameIsTheApplicationID(t *testing.T) {
 	_, settings := serve(t, testenv.Options{})
 	c, err := settle(t, environOf(settings))
 	require.NoError(t, err)
-	require.Equal(t, "orderworker", c.storeOptions(quiet()).ApplicationID)
+	require.Equal(t, "orderworker", c.storeOptions(noopTelemetry()).ApplicationID)
 }

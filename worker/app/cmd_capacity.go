@@ -37,7 +37,7 @@ name the bottleneck and suggest template settings. With --prices, also estimate 
 It works offline. docs/capacity.md explains the model and how to calibrate it.
 
 Exit codes: 0 on success, 2 for an invalid flag.`,
-		Example: sys.named(
+		Example: sys.expandName(
 			"  {program} capacity --rate 20000 --size 1KB --store 20ms --broker 8ms\n  {program} capacity " +
 				"--rate 500 --tier premium --prices docs/prices.json -o json"),
 		RunE: func(*cobra.Command, []string) error {
@@ -46,36 +46,36 @@ Exit codes: 0 on success, 2 for an invalid flag.`,
 			}
 			switch largest := l.LargestContent(); {
 			case l.Rate == 0:
-				return wrongUse("--rate is missing: set the peak messages per second, such as --rate 500")
+				return usageErrorf("--rate is missing: set the peak messages per second, such as --rate 500")
 			case l.Average > l.Rate:
-				return wrongUse("--average must not exceed --rate")
+				return usageErrorf("--average must not exceed --rate")
 			case l.Size > largest:
-				return wrongUse("--size: the %s tier allows bodies of up to %d bytes", l.Tier, largest)
+				return usageErrorf("--size: the %s tier allows bodies of up to %d bytes", l.Tier, largest)
 			}
 			return writeCapacity(sys, capacity.PlanFor(l), prices, output)
 		},
 	}
 
-	add := func(name string, k kind, meaning string) { c.Flags().Var(k, name, meaning) }
-	add("rate", number(&l.Rate, 1e9), "peak messages per second")
-	add("average", number(&l.Average, 1e9), "average messages per second over a month (default: the peak)")
-	add("size", byteSize(&l.Size), "message body size, such as 900, 1KB (1,000 bytes) or 4KiB (4,096)")
-	add("documents", whole(&l.Documents, 1, 100), "documents per message; the body is split across them")
-	add("outgoing", whole(&l.Outgoing, 0, 100), "outgoing messages per message")
-	add("filters", whole(&l.Filters, 0, 100_000), "subscription filters evaluated per message, across all topics")
+	add := func(name string, k flagValue, meaning string) { c.Flags().Var(k, name, meaning) }
+	add("rate", floatValue(&l.Rate, 1e9), "peak messages per second")
+	add("average", floatValue(&l.Average, 1e9), "average messages per second over a month (default: the peak)")
+	add("size", byteSizeValue(&l.Size), "message body size, such as 900, 1KB (1,000 bytes) or 4KiB (4,096)")
+	add("documents", intValue(&l.Documents, 1, 100), "documents per message; the body is split across them")
+	add("outgoing", intValue(&l.Outgoing, 0, 100), "outgoing messages per message")
+	add("filters", intValue(&l.Filters, 0, 100_000), "subscription filters evaluated per message, across all topics")
 	c.Flags().BoolVar(&l.Claims, "claims", false, "messages are claimed before the handler runs")
-	add("store", duration(&l.Store, time.Microsecond, time.Minute), "mean Cosmos DB latency")
-	add("broker", duration(&l.Broker, time.Microsecond, time.Minute), "mean Service Bus latency")
-	add("handler", duration(&l.Handler, 0, time.Hour), "mean handler duration")
-	add("slots", whole(&l.Slots, 1, 1000), "messages in flight per replica (WORKER_CONCURRENCY)")
-	add("cores", number(&l.Cores, 64), "cores per replica; the templates offer 0.25, 0.5 and 1")
-	add("cpu-per-message", duration(&l.CPU, time.Microsecond, time.Minute),
+	add("store", durationValue(&l.Store, time.Microsecond, time.Minute), "mean Cosmos DB latency")
+	add("broker", durationValue(&l.Broker, time.Microsecond, time.Minute), "mean Service Bus latency")
+	add("handler", durationValue(&l.Handler, 0, time.Hour), "mean handler duration")
+	add("slots", intValue(&l.Slots, 1, 1000), "messages in flight per replica (WORKER_CONCURRENCY)")
+	add("cores", floatValue(&l.Cores, 64), "cores per replica; the templates offer 0.25, 0.5 and 1")
+	add("cpu-per-message", durationValue(&l.CPU, time.Microsecond, time.Minute),
 		"CPU time per message, including the handler: cores in use divided by messages per second")
-	add("write-ru", number(&l.WriteCharge, 10_000), "request units to create a 1 KB document in your container")
-	add("tier", oneOf(&l.Tier, capacity.Standard, capacity.Premium), "Service Bus tier")
-	add("hottest", number(&l.Hottest, 1), "fraction of messages that share the busiest partition key")
-	add("keep", duration(&l.Keep, time.Hour, longest), "retention of stored documents")
-	add("fill", number(&l.Fill, 1), "target utilization of each resource, from 0 to 1")
+	add("write-ru", floatValue(&l.WriteCharge, 10_000), "request units to create a 1 KB document in your container")
+	add("tier", enumValue(&l.Tier, capacity.Standard, capacity.Premium), "Service Bus tier")
+	add("hottest", floatValue(&l.Hottest, 1), "fraction of messages that share the busiest partition key")
+	add("keep", durationValue(&l.Keep, time.Hour, maxDurationSetting), "retention of stored documents")
+	add("fill", floatValue(&l.Fill, 1), "target utilization of each resource, from 0 to 1")
 	c.Flags().StringVar(&prices, "prices", "", "price list for the cost estimate, such as docs/prices.json")
 	outputFlag(c, &output, "table", "json")
 	return c
@@ -87,13 +87,13 @@ func writeCapacity(sys system, plan capacity.Plan, prices, output string) error 
 	if prices != "" {
 		file, err := os.Open(prices)
 		if err != nil {
-			return wrongUse("--prices: %w", err)
+			return usageErrorf("--prices: %w", err)
 		}
 		defer file.Close()
 
 		list, err = capacity.ReadPrices(file)
 		if err != nil {
-			return wrongUse("--prices %s: %w", prices, err)
+			return usageErrorf("--prices %s: %w", prices, err)
 		}
 		cost = plan.Cost(list)
 	}
@@ -127,11 +127,11 @@ func writeCapacity(sys system, plan capacity.Plan, prices, output string) error 
 	return nil
 }
 
-// byteSize parses a size with an optional decimal or binary unit.
-func byteSize(field *int) kind {
+// byteSizeValue parses a size with an optional decimal or binary unit.
+func byteSizeValue(field *int) flagValue {
 	units := map[string]float64{"": 1, "b": 1, "kb": 1e3, "kib": 1 << 10, "mb": 1e6, "mib": 1 << 20}
 
-	return parsed("size", field, func(v string) (int, error) {
+	return newValue("size", field, func(v string) (int, error) {
 		digits := strings.TrimRight(v, "bBiIkKmM")
 		n, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
 		size := n * units[strings.ToLower(v[len(digits):])]
@@ -143,12 +143,12 @@ func byteSize(field *int) kind {
 	})
 }
 
-// number parses a positive number.
-func number(field *float64, most float64) kind {
-	return parsed("number", field, func(v string) (float64, error) {
+// floatValue parses a positive number.
+func floatValue(field *float64, maximum float64) flagValue {
+	return newValue("number", field, func(v string) (float64, error) {
 		n, err := strconv.ParseFloat(v, 64)
-		if err != nil || !(n > 0 && n <= most) {
-			return 0, fmt.Errorf("%q is not a number above 0 and up to %v", v, most)
+		if err != nil || !(n > 0 && n <= maximum) {
+			return 0, fmt.Errorf("%q is not a number above 0 and up to %v", v, maximum)
 		}
 		return n, nil
 	})

@@ -61,13 +61,13 @@ Exit codes: 0 if the worker can run, 1 if the check itself failed, 2 for invalid
 	}
 
 	bind(c.Flags(), new(config).settings())
-	c.Flags().Var(whole(&peek, 0, most), "peek", "preview the decision for the next N messages")
+	c.Flags().Var(intValue(&peek, 0, maxIntSetting), "peek", "preview the decision for the next N messages")
 	outputFlag(c, &output, "table", "json")
 	return c
 }
 
-// writeReports writes one report for each source. As JSON there is one object, or an array where
-// there are several.
+// writeReports writes one report per source. The JSON output is an object for one source and an
+// array for several.
 func writeReports(out io.Writer, reports []*checkReport, form string) error {
 	if form == "json" && len(reports) == 1 {
 		return writeJSON(out, reports[0])
@@ -107,11 +107,11 @@ const (
 	severityWarning = "warning"
 )
 
-func (r *checkReport) find(severity, about, fix, format string, args ...any) {
+func (r *checkReport) addFinding(severity, about, fix, format string, args ...any) {
 	r.Findings = append(r.Findings, finding{severity, about, fmt.Sprintf(format, args...), fix})
 }
 
-func (r *checkReport) note(format string, args ...any) {
+func (r *checkReport) addNote(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
@@ -150,7 +150,7 @@ func checkSource(ctx context.Context, sys system, c config, peek int) (*checkRep
 	}
 
 	r.checkDestinations(ctx)
-	messages, err := c.peek(ctx, max(peek, fewMessages))
+	messages, err := c.peek(ctx, max(peek, minPeekSample))
 	r.noteBandwidth(messages)
 	r.checkQueue(messages, err)
 	if len(messages) == 0 || c.worker.Sessions || store == nil || r.config.program.Handler == nil {
@@ -162,29 +162,29 @@ func checkSource(ctx context.Context, sys system, c config, peek int) (*checkRep
 
 // checkProgram runs the program's Setup and readiness checks, and returns its shutdown function.
 func (r *checkReport) checkProgram(ctx context.Context, sys system, store worker.Store) (stop func()) {
-	env, err := r.config.setUp(ctx, sys, store, quiet())
+	env, err := r.config.setUp(ctx, sys, store, noopTelemetry())
 	if err != nil {
-		r.find(severityFault, "program", "The worker cannot start until this is fixed.", "%v", err)
+		r.addFinding(severityFault, "program", "The worker cannot start until this is fixed.", "%v", err)
 		return func() {}
 	}
 
 	r.config.program.Handler = env.handler
 	for _, p := range env.problems(ctx) {
-		r.find(severityFault, "program", "The worker is not ready until this check passes.", "%s: %s", p.Part, p.Detail)
+		r.addFinding(severityFault, "program", "The worker is not ready until this check passes.", "%s: %s", p.Part, p.Detail)
 	}
 
 	return env.stop
 }
 
-// fewMessages is the sample size for noticing a setting that fits no message.
-const fewMessages = 5
+// minPeekSample is the sample size for noticing a setting that fits no message.
+const minPeekSample = 5
 
 // checkSettings adds the warnings that need no I/O.
 func (r *checkReport) checkSettings() {
 	w, partition := r.config.worker, r.config.worker.Admission.Partition
 	warn := func(wrong bool, about, fix, format string, args ...any) {
 		if wrong {
-			r.find(severityWarning, about, fix, format, args...)
+			r.addFinding(severityWarning, about, fix, format, args...)
 		}
 	}
 
@@ -219,9 +219,9 @@ func (r *checkReport) checkDestinations(ctx context.Context) {
 			return err
 		})
 		if p := sendingProblem(r.config, to, err); p != nil {
-			r.find(severityFault, "destination", fullStop(p.fix), "destination %s", p.text)
+			r.addFinding(severityFault, "destination", fullStop(p.fix), "destination %s", p.text)
 		} else if err != nil {
-			r.find(severityFault, "destination",
+			r.addFinding(severityFault, "destination",
 				"Committed messages stay in the outbox until the destination accepts them.",
 				"destination %q: %v", to, err)
 		}
@@ -240,7 +240,7 @@ func (c config) withClient(ctx context.Context, look func(context.Context, *azse
 	return look(ctx, client)
 }
 
-var errUnshowable = errors.New(
+var errUndecodablePeek = errors.New(
 	"one of the next messages cannot be shown: its DeadLetterReason or DeadLetterErrorDescription " +
 		"is not a string")
 
@@ -249,7 +249,7 @@ var errUnshowable = errors.New(
 func (c config) peek(ctx context.Context, n int) (messages []*azservicebus.ReceivedMessage, err error) {
 	defer func() {
 		if recover() != nil {
-			messages, err = nil, errUnshowable
+			messages, err = nil, errUndecodablePeek
 		}
 	}()
 
@@ -274,7 +274,7 @@ func (r *checkReport) noteBandwidth(messages []*azservicebus.ReceivedMessage) {
 		}
 	}
 	rate := float64(w.Concurrency*size) / (w.LockDuration / 4).Seconds()
-	r.note(
+	r.addNote(
 		"WORKER_CONCURRENCY %d x %d bytes (%s) within a quarter of the %s lock needs %.0f KB/s. With "+
 			"less bandwidth the worker receives smaller batches.",
 		w.Concurrency, size, what, w.LockDuration, max(1, rate/1000))
@@ -285,49 +285,48 @@ func (r *checkReport) checkQueue(messages []*azservicebus.ReceivedMessage, err e
 	c := r.config
 	switch {
 	case c.worker.Sessions && brokerfault.Of(err) == brokerfault.NotAllowed:
-		r.note(
+		r.addNote(
 			"Queue %s requires sessions, as configured. Its messages were not peeked, because that would "+
 				"take a session from the worker.",
 			c.queue)
 		if c.worker.StopSessions {
-			r.note(
+			r.addNote(
 				"WORKER_SESSION_ON_FAILURE is stop: a session waits while one of its messages is in the " +
 					"dead-letter queue, and the dead letters must not be forwarded.")
 		}
 	case c.worker.Sessions && err == nil:
-		r.find(severityFault, "queue",
+		r.addFinding(severityFault, "queue",
 			"Set SERVICEBUS_SESSIONS to false, or create a queue that requires sessions: an existing one "+
 				"cannot be changed.",
 			"queue %s does not require sessions, and SERVICEBUS_SESSIONS is true",
 			c.queue)
-	case errors.Is(err, errUnshowable):
-		r.find(
+	case errors.Is(err, errUndecodablePeek):
+		r.addFinding(
 			severityWarning,
 			"queue",
 			"The worker receives one message at a time until the broker dead-letters this one. Then inspect "+
-				"it with "+c.suggest(
-				"deadletter list")+".",
+				"it with "+c.suggest("deadletter list")+".",
 			"%v",
 			err,
 		)
 	case err != nil:
-		r.aboutQueue(err)
+		r.addQueueError(err)
 	case len(messages) == 0:
-		r.note("Queue %s is empty, so there are no messages to preview.", c.queue)
+		r.addNote("Queue %s is empty, so there are no messages to preview.", c.queue)
 	}
 
-	if n := assigned(messages); n > 0 && c.keyIsMessageID() {
-		r.find(severityWarning, "message ids", assignedFix+".", "%s, of %d peeked", assignedText(n), len(messages))
+	if n := countAssigned(messages); n > 0 && c.keyIsMessageID() {
+		r.addFinding(severityWarning, "message ids", assignedFix+".", "%s, of %d peeked", assignedText(n), len(messages))
 	}
 }
 
-// aboutQueue reports an error that prevents receiving.
-func (r *checkReport) aboutQueue(err error) {
-	if p := problemOf(r.config, err); p != nil {
-		r.find(severityFault, "queue", fullStop(p.fix), "%s", p.text)
+// addQueueError reports an error that prevents receiving.
+func (r *checkReport) addQueueError(err error) {
+	if p := receivingProblem(r.config, err); p != nil {
+		r.addFinding(severityFault, "queue", fullStop(p.fix), "%s", p.text)
 		return
 	}
-	r.find(severityFault, "queue",
+	r.addFinding(severityFault, "queue",
 		"The worker cannot receive until this is fixed. Check host, port and the namespace's health.",
 		"queue %q at %s: %s", r.config.queue, r.config.broker(), brokerfault.Text(brokerfault.Cause(err)))
 }
@@ -363,5 +362,5 @@ func (r *checkReport) write(out io.Writer) error {
 			[]any{l.SequenceNumber, cmp.Or(l.Key, "MessageId "+strconv.QuoteToASCII(l.MessageID)), l.Decision, l.Why})
 	}
 
-	return table(out, rows)
+	return writeTable(out, rows)
 }

@@ -31,7 +31,7 @@ func (r *checkReport) preview(
 	messages []*azservicebus.ReceivedMessage,
 	shown int,
 ) error {
-	wc := r.config.workerConfig(quiet())
+	wc := r.config.workerConfig(noopTelemetry())
 	p, err := worker.NewPipeline(wc, store, r.config.program.Handler)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (r *checkReport) preview(
 		return err
 	}
 
-	refused, before := 0, waiting{}
+	refused, before := 0, firstByID{}
 	for _, m := range messages {
 		result := p.Preview(ctx, m)
 		l := previewLine{
@@ -51,7 +51,7 @@ func (r *checkReport) preview(
 			DocumentID:     result.Commit.DocumentID,
 		}
 
-		// A message that was refused for its body still has its key.
+		// A message with a rejected body still has a key.
 		if key, _, refusal := admitter.Key(m); refusal == nil {
 			l.Key = key.String()
 		}
@@ -71,7 +71,7 @@ func (r *checkReport) preview(
 	}
 
 	if first := r.Previews[0]; refused == len(messages) { // as with a wrong WORKER_KEY
-		r.find(severityWarning, "messages",
+		r.addFinding(severityWarning, "messages",
 			"If the settings are wrong, correct them before starting the worker. If the messages are "+
 				"invalid, let it dead-letter them.",
 			"the worker would dead-letter each of the %d message(s) peeked, the first %s: %s",
@@ -82,21 +82,21 @@ func (r *checkReport) preview(
 	return nil
 }
 
-// waiting maps document ids to the previewed message that will create them.
-type waiting map[string]first
+// firstByID maps document ids to the previewed message that will create them.
+type firstByID map[string]firstMessage
 
-// first is the first of several messages with one key.
-type first struct {
+// firstMessage is the first of several messages with one key.
+type firstMessage struct {
 	sequence int64
 	print    fingerprint.Fingerprint
 }
 
 // compare revises the decision for a message whose key an earlier peeked message also has.
-func (w waiting) compare(l previewLine, r worker.Result) previewLine {
+func (w firstByID) compare(l previewLine, r worker.Result) previewLine {
 	f, again := w[l.DocumentID]
 	switch {
 	case !again:
-		w[l.DocumentID] = first{l.SequenceNumber, r.Message.Fingerprint}
+		w[l.DocumentID] = firstMessage{l.SequenceNumber, r.Message.Fingerprint}
 	case f.print.Equal(r.Message.Fingerprint):
 		l.Decision = "complete"
 		l.Why = fmt.Sprintf("duplicate of message %d, which is ahead of it", f.sequence)

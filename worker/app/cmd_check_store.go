@@ -15,7 +15,7 @@ const fixRole = "Assign Cosmos DB Built-in Data Contributor on the container (in
 // checkStore checks the container, the manifest and the permissions. It returns nil if the store
 // cannot be opened.
 func (r *checkReport) checkStore(ctx context.Context) *cosmosstore.Store {
-	store, err := r.config.openStore(ctx, quiet())
+	store, err := r.config.openStore(ctx, noopTelemetry())
 	if err != nil {
 		r.addStoreFindings("container", cosmosstore.Findings(err))
 		return nil
@@ -27,7 +27,7 @@ func (r *checkReport) checkStore(ctx context.Context) *cosmosstore.Store {
 		return store // further probes would repeat the same fault
 	}
 
-	err = worker.CheckManifest(ctx, r.config.workerConfig(quiet()), store)
+	err = worker.CheckManifest(ctx, r.config.workerConfig(noopTelemetry()), store)
 	r.addStoreFindings("manifest", cosmosstore.Findings(err))
 
 	missing, err := store.MissingPermissions(ctx)
@@ -39,7 +39,7 @@ func (r *checkReport) checkStore(ctx context.Context) *cosmosstore.Store {
 
 func (r *checkReport) addStoreFindings(about string, findings []cosmosstore.Finding) {
 	for _, f := range findings {
-		r.find(string(f.Severity), about, f.Fix, "%s/%s: %s", r.config.store.Database, r.config.store.Container,
+		r.addFinding(string(f.Severity), about, f.Fix, "%s/%s: %s", r.config.store.Database, r.config.store.Container,
 			strings.TrimPrefix(f.Text, "cosmosstore: "))
 	}
 }
@@ -49,11 +49,11 @@ func (r *checkReport) checkPermissions(missing []cosmosstore.Permission) {
 	c := r.config
 	denied := func(needed ...cosmosstore.Permission) string {
 		allowed := func(p cosmosstore.Permission) bool { return !slices.Contains(missing, p) }
-		return joined(slices.DeleteFunc(needed, allowed), ", ")
+		return joinStrings(slices.DeleteFunc(needed, allowed), ", ")
 	}
 	require := func(used bool, feature string, needed ...cosmosstore.Permission) {
 		if names := denied(needed...); used && names != "" {
-			r.find(severityFault, "permissions", fixRole,
+			r.addFinding(severityFault, "permissions", fixRole,
 				"the account denies requests needed for %s: %s", feature, names)
 		}
 	}
@@ -68,14 +68,14 @@ func (r *checkReport) checkPermissions(missing []cosmosstore.Permission) {
 		cosmosstore.PermissionPatch, cosmosstore.PermissionDelete)
 
 	if !batches && denied(cosmosstore.PermissionBatch) != "" {
-		r.find(severityWarning, "permissions", fixRole,
+		r.addFinding(severityWarning, "permissions", fixRole,
 			"the account denies batches, so reads may be stale and a message cannot store more than one document")
 	}
 	if !c.program.Changes && denied(cosmosstore.PermissionPatch, cosmosstore.PermissionDelete) != "" {
-		r.note("Isolation is weaker with this role: documents that the handler reads are rechecked before the " +
+		r.addNote("Isolation is weaker with this role: documents that the handler reads are rechecked before the " +
 			"commit, not in it. A handler that reads nothing is unaffected.")
 	}
 	if !sends && denied(cosmosstore.PermissionQuery) != "" {
-		r.note("This role cannot query. The dead-letter journal and worker.Query need executeQuery and readChangeFeed.")
+		r.addNote("This role cannot query. The dead-letter journal and worker.Query need executeQuery and readChangeFeed.")
 	}
 }

@@ -107,10 +107,10 @@ func TestCheck_ReportsEachFaultWithItsFix(t *testing.T) {
 		}, "queue", []string{"disabled", "Set its status to Active"}, false},
 		{"a missing right to listen", testenv.Options{}, func(t *testing.T, env *testenv.Env, _ map[string]string) {
 			require.NoError(t, env.Broker.SetRights("orders", servicebus.Send))
-		}, "queue", []string{"refuses access", "Data"}, false},
+		}, "queue", []string{"is denied", "Data"}, false},
 		{"a wrong key of the broker", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) {
 			s["SERVICEBUS_CONNECTION_STRING"] = strings.Replace(s["SERVICEBUS_CONNECTION_STRING"], servicebus.EmulatorKey, "d3Jvbmc=", 1)
-		}, "queue", []string{"refuses access", "role"}, false},
+		}, "queue", []string{"is denied", "role"}, false},
 		{"a broker that is not up", testenv.Options{}, func(t *testing.T, _ *testenv.Env, s map[string]string) {
 			s["SERVICEBUS_CONNECTION_STRING"] = "Endpoint=sb://" + unused(t) + ";SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true"
 		}, "queue", []string{"cannot be reached"}, false},

@@ -47,7 +47,7 @@ pass --partition-value.
 
 Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or configuration,
 4 nothing is stored (the timeline is still printed).`,
-		Example: sys.named(
+		Example: sys.expandName(
 			"  {program} get 1042\n  {program} get 1042 -o json\n  {program} get M42 --partition-value 913"),
 		RunE: func(c *cobra.Command, args []string) error {
 			cfg, err := resolve(sys, c.Flags(), (*config).settings, (*config).checkSubscription, (*config).checkStore)
@@ -67,7 +67,7 @@ Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or
 	bind(c.Flags(), new(config).settings())
 	f.key.bind(c.Flags())
 	outputFlag(c, &f.output, "table", "json")
-	c.Flags().Var(whole(&f.scanLimit, 0, most), "scan-limit", "messages to peek in each queue; 0 skips the queues")
+	c.Flags().Var(intValue(&f.scanLimit, 0, maxIntSetting), "scan-limit", "messages to peek in each queue; 0 skips the queues")
 
 	return c
 }
@@ -82,20 +82,20 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string) e
 	if f.key.partition != "" {
 		l.Partition, err = c.worker.Admission.Partition.ParseValue(f.key.partition)
 		if err != nil {
-			return wrongUse("--partition-value: %w", err)
+			return usageErrorf("--partition-value: %w", err)
 		}
 	}
 
-	reading, cancel := context.WithTimeout(ctx, getTimeout)
+	readCtx, cancel := context.WithTimeout(ctx, getTimeout)
 	defer cancel()
 
-	store, err := c.openStore(reading, quiet())
+	store, err := c.openStore(readCtx, noopTelemetry())
 	if err != nil {
 		return err
 	}
 	defer store.Close()
 
-	inspection, err := store.Inspect(reading, l.Partition, id)
+	inspection, err := store.Inspect(readCtx, l.Partition, id)
 	absent := errors.Is(err, worker.ErrNotFound)
 	if err != nil && !absent {
 		return err
@@ -119,7 +119,7 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string) e
 		trace.Gaps = append(trace.Gaps, c.migrationGaps()...)
 	}
 
-	found := storedOf(id, inspection)
+	found := newGetOutput(id, inspection)
 	found.Trace = trace
 
 	switch {
@@ -171,7 +171,7 @@ func (c config) migrationGaps() []string {
 		before, after := c.history[i-1], c.history[i]
 		if before.Key != after.Key || before.Partition != after.Partition {
 			gaps = append(gaps, fmt.Sprintf("Until %s, WORKER_KEY was %s and WORKER_PARTITION was %s. "+
-				"An older message is stored under those values.", when(after.At), before.Key, before.Partition))
+				"An older message is stored under those values.", formatTime(after.At), before.Key, before.Partition))
 		}
 	}
 
@@ -180,7 +180,7 @@ func (c config) migrationGaps() []string {
 
 func (c config) notStored(id string, l deadletter.Lookup, trace deadletter.Trace) error {
 	if len(trace.Status) > 0 {
-		return fmt.Errorf("no committed record was found; the status is %s", joined(trace.Status, ", "))
+		return fmt.Errorf("no committed record was found; the status is %s", joinStrings(trace.Status, ", "))
 	}
 
 	where := c.store.Database + "/" + c.store.Container
@@ -198,11 +198,11 @@ func (c config) notStored(id string, l deadletter.Lookup, trace deadletter.Trace
 func (c config) writeTimeline(out io.Writer, trace deadletter.Trace) {
 	const row = "%-20s  %-18s  %s\n"
 
-	facts(out, [][2]string{{"status", joined(trace.Status, ", ")}})
+	writeFields(out, [][2]string{{"status", joinStrings(trace.Status, ", ")}})
 	fmt.Fprintln(out)
 
 	for _, e := range trace.Events {
-		fmt.Fprintf(out, row, when(e.At), e.Stage, deadletter.Visible(e.Detail))
+		fmt.Fprintf(out, row, formatTime(e.At), e.Stage, deadletter.Visible(e.Detail))
 
 		switch {
 		case e.DeadLetter != 0:
@@ -225,8 +225,8 @@ func writeGaps(out io.Writer, trace deadletter.Trace) {
 	}
 }
 
-// stored is the output of the get command.
-type stored struct {
+// getOutput is the output of the get command.
+type getOutput struct {
 	DocumentID     string                   `json:"documentId"`
 	Key            string                   `json:"key,omitempty"`
 	Program        string                   `json:"program,omitempty"`
@@ -256,9 +256,9 @@ type storedDocument struct {
 	Body       json.RawMessage `json:"body"`              // the whole document
 }
 
-func storedOf(id string, i cosmosstore.Inspection) stored {
+func newGetOutput(id string, i cosmosstore.Inspection) getOutput {
 	r := i.Record
-	s := stored{
+	s := getOutput{
 		DocumentID:     id,
 		Key:            r.Key,
 		Program:        r.Program,
@@ -283,7 +283,7 @@ func storedOf(id string, i cosmosstore.Inspection) stored {
 	return s
 }
 
-func (s stored) table(out io.Writer) error {
+func (s getOutput) table(out io.Writer) error {
 	sequence, hash, stale := "", "", ""
 	if s.SequenceNumber != 0 {
 		sequence = strconv.FormatInt(s.SequenceNumber, 10)
@@ -295,14 +295,14 @@ func (s stored) table(out io.Writer) error {
 		stale = "a newer version was already stored; only the inbox record was committed"
 	}
 
-	facts(out, [][2]string{
+	writeFields(out, [][2]string{
 		{"document id", s.DocumentID},
 		{"key", s.Key},
 		{"program", strings.TrimSpace(s.Program + " " + s.ProgramVersion)},
 		{"message id", s.MessageID},
 		{"sequence number", sequence},
-		{"enqueued", when(s.EnqueuedAt)},
-		{"committed", when(s.CommittedAt)},
+		{"enqueued", formatTime(s.EnqueuedAt)},
+		{"committed", formatTime(s.CommittedAt)},
 		{"hash", hash},
 		{"outcome", string(s.Outcome)},
 		{"stale", stale},
@@ -314,13 +314,13 @@ func (s stored) table(out io.Writer) error {
 
 	for _, d := range s.Documents {
 		fmt.Fprintln(out)
-		facts(out,
-			[][2]string{{"document", d.ID}, {"type", d.Type}, {"name", d.Name}, {"modified", when(d.ModifiedAt)}})
+		writeFields(out,
+			[][2]string{{"document", d.ID}, {"type", d.Type}, {"name", d.Name}, {"modified", formatTime(d.ModifiedAt)}})
 		content := d.Content
 		if content == nil {
 			content = d.Body
 		}
-		if err := indented(out, content); err != nil {
+		if err := writeIndented(out, content); err != nil {
 			return err
 		}
 	}
@@ -340,7 +340,7 @@ func claimText(c *worker.ClaimRecord) string {
 	case c.Over:
 		state = "expired: its external call may have been made"
 	}
-	return fmt.Sprintf("attempt %d, since %s, %s", c.Number, when(c.Since), state)
+	return fmt.Sprintf("attempt %d, since %s, %s", c.Number, formatTime(c.Since), state)
 }
 
 // keyFlags qualify the key that is given as an argument.
@@ -351,7 +351,7 @@ type keyFlags struct {
 
 func (k *keyFlags) bind(flags *pflag.FlagSet) {
 	k.Kind = identity.String
-	flags.Var(oneOf(&k.Kind, identity.Kinds()...), "kind", "kind of the key")
+	flags.Var(enumValue(&k.Kind, identity.Kinds()...), "kind", "kind of the key")
 	flags.StringVar(&k.Source, "event-source", "", "source of the event, for a cloudevent")
 	flags.StringVar(&k.partition, "partition-value", "",
 		"the message's value for WORKER_PARTITION, if that is not the key")
@@ -365,13 +365,13 @@ func (k keyFlags) documentID(consumer, value string) (string, error) {
 
 	k.Consumer, k.Value = consumer, value
 	if err := k.Validate(); err != nil {
-		return "", wrongUse("invalid key: %w%s", err, map[identity.Kind]string{
+		return "", usageErrorf("invalid key: %w%s", err, map[identity.Kind]string{
 			identity.Ulong: ". Use an integer from 0 to 18446744073709551615, without leading zeros",
-			identity.UUID: ". Give 32 hexadecimal digits with dashes, such as " +
+			identity.UUID: ". Use 32 hexadecimal digits with dashes, such as " +
 				"3f2504e0-4f89-41d3-9a0c-0305e82c3301",
-			identity.Binary:     ". Give pairs of hexadecimal digits, such as 00ff10",
+			identity.Binary:     ". Use pairs of hexadecimal digits, such as 00ff10",
 			identity.Number:     ". Use a decimal integer, such as 17",
-			identity.CloudEvent: ". Give its source with --event-source",
+			identity.CloudEvent: ". Set its source with --event-source",
 		}[k.Kind])
 	}
 

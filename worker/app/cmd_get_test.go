@@ -33,7 +33,7 @@ func TestGet_ShowsStoredDocuments(t *testing.T) {
 	require.Regexp(t, `(?s)document id +1042\n.*program +orderworker .*hash +[0-9a-f]{64}\n.*name +line-1\n.*"sku": "a"`, stdout)
 	code, stdout, stderr = execute(t, environ, "", "get", "1042", "-o", "json")
 	require.Equal(t, exitOK, code, stderr)
-	var s stored
+	var s getOutput
 	require.NoError(t, json.Unmarshal([]byte(stdout), &s))
 	require.Equal(t, []string{"1042", "orderworker"}, []string{s.DocumentID, s.Program})
 	require.NotEmpty(t, s.ProgramVersion)
@@ -118,7 +118,7 @@ func TestKeyFlags_RejectInvalidKeys(t *testing.T) {
 		{"a uuid without dashes", []string{"--kind", "uuid", "3f2504e04f8941d39a0c0305e82c3301"}, "with dashes"},
 		{"a fraction", []string{"--kind", "number", "17.5"}, "decimal integer"},
 		{"no number", []string{"--kind", "number", "seventeen"}, "decimal integer"},
-		{"an event without its source", []string{"--kind", "cloudevent", "e-1"}, "Give its source with --event-source"},
+		{"an event without its source", []string{"--kind", "cloudevent", "e-1"}, "Set its source with --event-source"},
 		{"a source without an event", []string{"--event-source", "/shop", "1"}, "only a cloudevent has a source"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

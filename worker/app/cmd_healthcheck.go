@@ -26,7 +26,7 @@ Exit codes: 0 for 200 OK, 1 for any other response or none, 2 for an invalid add
 			address := cmp.Or(sys.getenv("WORKER_HEALTH_ADDRESS"),
 				sys.program.Defaults["WORKER_HEALTH_ADDRESS"], "127.0.0.1:8080")
 			if _, _, err := net.SplitHostPort(address); err != nil {
-				return wrongUse(
+				return usageErrorf(
 					"WORKER_HEALTH_ADDRESS is %q; healthcheck needs an address such as 127.0.0.1:8080",
 					address)
 			}
@@ -34,7 +34,7 @@ Exit codes: 0 for 200 OK, 1 for any other response or none, 2 for an invalid add
 		},
 	}
 
-	c.Flags().Var(parsed("/livez|/readyz", &path, func(v string) (string, error) {
+	c.Flags().Var(newValue("/livez|/readyz", &path, func(v string) (string, error) {
 		v = "/" + strings.TrimPrefix(v, "/")
 		if v != "/livez" && v != "/readyz" {
 			return "", fmt.Errorf("%q is not one of /livez, /readyz", v)
@@ -45,11 +45,11 @@ Exit codes: 0 for 200 OK, 1 for any other response or none, 2 for an invalid add
 	return c
 }
 
-// direct ignores HTTP_PROXY: the worker is local even if its address is not loopback.
-var direct = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 3 * time.Second}
+// directClient ignores HTTP_PROXY: the worker is local even if its address is not loopback.
+var directClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 3 * time.Second}
 
 func probe(url string) error {
-	reply, err := direct.Get(url)
+	reply, err := directClient.Get(url)
 	if err != nil {
 		return fmt.Errorf(
 			"no response from %s. Check that the worker is running with the same WORKER_HEALTH_ADDRESS",

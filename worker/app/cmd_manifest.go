@@ -18,7 +18,7 @@ import (
 const migrateTimeout = time.Minute
 
 func newManifest(sys system) *cobra.Command {
-	c := group("manifest", "Show or change the stored settings that identify a message")
+	c := newCommandGroup("manifest", "Show or change the stored settings that identify a message")
 	bind(c.PersistentFlags(), new(config).settings())
 	c.AddCommand(newManifestShow(sys), newManifestMigrate(sys))
 	return c
@@ -62,14 +62,14 @@ func writeManifest(out io.Writer, log manifest.Log) error {
 	for i, g := range log {
 		row := []any{i + 1}
 		for _, value := range []string{
-			when(g.At), g.Source, g.Program, g.Consumer, g.Key, g.Partition, when(g.OverlapUntil), g.Actor, g.Reason,
+			formatTime(g.At), g.Source, g.Program, g.Consumer, g.Key, g.Partition, formatTime(g.OverlapUntil), g.Actor, g.Reason,
 		} {
 			row = append(row, cell(cmp.Or(value, "-"), 120))
 		}
 		rows = append(rows, row)
 	}
 
-	return table(out, rows)
+	return writeTable(out, rows)
 }
 
 func newManifestMigrate(sys system) *cobra.Command {
@@ -85,16 +85,16 @@ func newManifestMigrate(sys system) *cobra.Command {
 Stop the source's workers, run this command with all the settings of the new deployment, then
 deploy. Messages enqueued before the overlap ends are also looked up under the previous settings.
 Without --execute the command only shows the change.`,
-		Example: sys.named(`  {program} manifest migrate --key body:/orderId --reason "ticket 4711" --execute`),
+		Example: sys.expandName(`  {program} manifest migrate --key body:/orderId --reason "ticket 4711" --execute`),
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := sign(sys, &signature, execute); err != nil {
+			if err := setActor(sys, &signature, execute); err != nil {
 				return err
 			}
 			migration.Actor = signature.Actor
 			migration.Reason = signature.Why
 
-			cfg, err := resolve(sys, c.Flags(), (*config).settings, everyCheck()...)
+			cfg, err := resolve(sys, c.Flags(), (*config).settings, allChecks()...)
 			if err != nil {
 				return err
 			}
@@ -107,7 +107,7 @@ Without --execute the command only shows the change.`,
 	flags.BoolVar(&execute, "execute", false, "record the change")
 	flags.StringVar(&signature.Why, "reason", "", "reason for the change, stored in the manifest")
 	flags.StringVar(&signature.Actor, "actor", "", "operator name to record (default: the local user)")
-	flags.Var(duration(&migration.Overlap, 0, longest), "overlap",
+	flags.Var(durationValue(&migration.Overlap, 0, maxDurationSetting), "overlap",
 		"how long senders may still repeat a message that was processed before the change")
 	flags.BoolVar(&migration.ShareConsumer, "share-consumer", false,
 		"use a consumer name that is reserved for another source; equal keys then count as one message")
@@ -118,7 +118,7 @@ func (c config) migrate(ctx context.Context, out io.Writer, m worker.Migration, 
 	ctx, cancel := context.WithTimeout(ctx, migrateTimeout)
 	defer cancel()
 
-	store, err := c.openStore(ctx, quiet())
+	store, err := c.openStore(ctx, noopTelemetry())
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (c config) migrate(ctx context.Context, out io.Writer, m worker.Migration, 
 		fmt.Fprintln(out, "Nothing was changed. Stop the workers, then add --execute and --reason.")
 		return nil
 	}
-	if err := worker.MigrateManifest(ctx, c.workerConfig(quiet()), store, m); err != nil {
+	if err := worker.MigrateManifest(ctx, c.workerConfig(noopTelemetry()), store, m); err != nil {
 		return err
 	}
 

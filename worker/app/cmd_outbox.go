@@ -18,7 +18,7 @@ import (
 )
 
 func newOutbox(sys system) *cobra.Command {
-	c := group("outbox", "Inspect, send or discard committed messages that are not sent yet")
+	c := newCommandGroup("outbox", "Inspect, send or discard committed messages that are not sent yet")
 	c.Long = `Inspect, send or discard committed messages that are not sent yet.
 
 Workers send these messages automatically once their destination accepts them. Use these commands
@@ -105,14 +105,14 @@ Exit codes: 0 success (also for an empty list), 1 all or part of the store canno
 		},
 	}
 
-	c.Flags().Var(whole(&limit, 1, most), "limit", "maximum number of outboxes to list")
+	c.Flags().Var(intValue(&limit, 1, maxIntSetting), "limit", "maximum number of outboxes to list")
 	outputFlag(c, &output, "table", "json")
 	return c
 }
 
 func writeOutboxTable(out io.Writer, outboxes []worker.Unsent, limit int) error {
 	if len(outboxes) == 0 {
-		_, err := fmt.Fprintln(out, "Nothing waits to be sent.")
+		_, err := fmt.Fprintln(out, "No messages are waiting to be sent.")
 		return err
 	}
 
@@ -129,7 +129,7 @@ func writeOutboxTable(out io.Writer, outboxes []worker.Unsent, limit int) error 
 		})
 	}
 
-	err := table(out, rows)
+	err := writeTable(out, rows)
 	writeLimitNote(out, len(outboxes), limit)
 	return err
 }
@@ -171,7 +171,7 @@ Exit codes: 0 found, 1 the store cannot be read, 2 invalid settings or arguments
 }
 
 func writeOutbox(out io.Writer, u worker.Unsent) error {
-	facts(out, [][2]string{
+	writeFields(out, [][2]string{
 		{"document id", u.DocumentID},
 		{"partition", u.Partition},
 		{"state", outboxState(u)},
@@ -182,8 +182,8 @@ func writeOutbox(out io.Writer, u worker.Unsent) error {
 
 	for _, m := range u.Messages {
 		fmt.Fprintln(out)
-		facts(out, [][2]string{{"message", m.Name}, {"to", m.To}, {"message id", m.MessageID}})
-		if err := indented(out, m.Line); err != nil {
+		writeFields(out, [][2]string{{"message", m.Name}, {"to", m.To}, {"message id", m.MessageID}})
+		if err := writeIndented(out, m.Line); err != nil {
 			return err
 		}
 	}
@@ -203,7 +203,7 @@ func (r *review) pending(ctx context.Context, key keyFlags, value string) (worke
 	if key.partition != "" {
 		partition, err = admission.Partition.ParseValue(key.partition)
 		if err != nil {
-			return worker.Unsent{}, wrongUse("--partition-value: %v", err)
+			return worker.Unsent{}, usageErrorf("--partition-value: %v", err)
 		}
 	}
 
@@ -219,7 +219,7 @@ func (r *review) pending(ctx context.Context, key keyFlags, value string) (worke
 		u, err = lookup(value)
 	}
 	if errors.Is(err, worker.ErrNotFound) {
-		return u, withCode(exitAbsent, fmt.Errorf("nothing waits for this key: %s has no unsent messages", id))
+		return u, withCode(exitAbsent, fmt.Errorf("%s has no unsent messages", id))
 	}
 
 	return u, err
@@ -234,7 +234,7 @@ func (r *review) searchOutbox(ctx context.Context, id string) (worker.Unsent, er
 	case len(found) == 0:
 		return worker.Unsent{}, worker.ErrNotFound
 	case len(found) > 1:
-		return worker.Unsent{}, wrongUse("%s has outboxes in several partitions. Choose one with --partition-value", id)
+		return worker.Unsent{}, usageErrorf("%s has outboxes in several partitions. Choose one with --partition-value", id)
 	}
 
 	return found[0], nil
@@ -255,7 +255,7 @@ Exit codes: 0 everything was sent, 1 something was not, 2 invalid settings or ar
 4 the key has no outbox.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := sign(sys, &by, execute); err != nil {
+			if err := setActor(sys, &by, execute); err != nil {
 				return err
 			}
 
@@ -283,9 +283,9 @@ Exit codes: 0 everything was sent, 1 something was not, 2 invalid settings or ar
 	}
 
 	key.bind(c.Flags())
-	bindWho(c.Flags(), &by)
+	bindAuditFlags(c.Flags(), &by)
 	c.Flags().BoolVar(&execute, "execute", false, "send the messages instead of doing a dry run")
-	c.Flags().Var(whole(&limit, 1, most), "limit", "maximum number of outboxes to send without a KEY")
+	c.Flags().Var(intValue(&limit, 1, maxIntSetting), "limit", "maximum number of outboxes to send without a KEY")
 	return c
 }
 
@@ -319,7 +319,7 @@ func (r *review) sendOutboxes(
 	}
 
 	if sent < len(outboxes) {
-		return fmt.Errorf("%d sent, %d not. The workers keep retrying; outbox discard gives a message up",
+		return fmt.Errorf("%d sent, %d not sent. Workers keep retrying; to stop that, use outbox discard",
 			sent, len(outboxes)-sent)
 	}
 
@@ -341,7 +341,7 @@ is a dry run. The action is journalled; see deadletter log.
 Exit codes: 0 success, 1 failure, 2 invalid settings or arguments, 4 the key has no unsent messages.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := sign(sys, &by, execute); err != nil {
+			if err := setActor(sys, &by, execute); err != nil {
 				return err
 			}
 
@@ -369,7 +369,7 @@ Exit codes: 0 success, 1 failure, 2 invalid settings or arguments, 4 the key has
 	}
 
 	key.bind(c.Flags())
-	bindWho(c.Flags(), &by)
+	bindAuditFlags(c.Flags(), &by)
 	c.Flags().BoolVar(&execute, "execute", false, "discard the messages instead of doing a dry run")
 	return c
 }

@@ -22,7 +22,7 @@ func TestOutboxSend_KeyNeedsNoQuery(t *testing.T) {
 	settings["WORKER_DESTINATIONS"] = "orders"
 	code, _, stderr := execute(t, environOf(settings), "", "outbox", "send", "nosuch")
 	require.Equal(t, exitAbsent, code, stderr)
-	require.Contains(t, stderr, "nothing waits for this key")
+	require.Contains(t, stderr, "has no unsent messages")
 	require.Zero(t, env.History.Count(func(e history.Event) bool { return e.Op == history.QueryDocuments }))
 }
 

@@ -24,7 +24,7 @@ type retrySource interface {
 }
 
 func newRetries(sys system) *cobra.Command {
-	c := group("retries", "List messages that are waiting for a retry, or retry them now")
+	c := newCommandGroup("retries", "List messages that are waiting for a retry, or retry them now")
 	c.Long = `List messages that are waiting for a retry, or retry them now.
 
 By default the commands work on the deferred messages in the queue. Sessions and messages that wait under a lock
@@ -49,7 +49,7 @@ func openRetries(c *cobra.Command, sys system) (retrySource, error) {
 		return nil, err
 	}
 	if cfg.worker.Sessions {
-		return nil, wrongUse("sessions wait under a lock and are never deferred: run this next to a replica with --local")
+		return nil, usageErrorf("sessions wait under a lock and are never deferred: run this next to a replica with --local")
 	}
 	return queueRetries{cfg}, nil
 }
@@ -86,7 +86,7 @@ func newRetriesList(sys system) *cobra.Command {
 		},
 	}
 
-	c.Flags().Var(whole(&limit, 1, 1_000_000), "limit", "maximum number of messages to list")
+	c.Flags().Var(intValue(&limit, 1, 1_000_000), "limit", "maximum number of messages to list")
 	outputFlag(c, &output, "table", "json")
 	return c
 }
@@ -102,14 +102,14 @@ func writeRetries(out io.Writer, found []worker.Retry) error {
 		rows = append(rows, []any{
 			r.SequenceNumber,
 			cell(r.MessageID, 40),
-			age(r.FirstFailure, time.Now()),
-			when(r.Due),
+			compactAge(r.FirstFailure, time.Now()),
+			formatTime(r.Due),
 			cell(r.Cause, 20),
 			cell(cmp.Or(r.Dependency, "-"), 20),
 			cell(r.Detail, 80),
 		})
 	}
-	return table(out, rows)
+	return writeTable(out, rows)
 }
 
 func newRetriesNow(sys system) *cobra.Command {
@@ -125,7 +125,7 @@ the messages up with their next scan.
 Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid settings or arguments.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
-				return wrongUse("give either sequence numbers from `retries list` or --all")
+				return usageErrorf("pass either sequence numbers from `retries list` or --all")
 			}
 			sequences, err := parseRetrySequences(args)
 			if err != nil {

@@ -50,7 +50,7 @@ settings that conflict with the consumer manifest.`,
 // runWorkers runs a worker for each source until ctx ends.
 func runWorkers(ctx context.Context, configs []config, sys system) error {
 	if sys.getenv("GOGC") == "" { // GOMEMLIMIT still applies
-		debug.SetGCPercent(collectorPercent)
+		debug.SetGCPercent(defaultGCPercent)
 	}
 
 	ctx, release := interruptible(ctx)
@@ -87,20 +87,20 @@ func runWorkers(ctx context.Context, configs []config, sys system) error {
 	return usageIfMismatch(sources.run(ctx, serveRoutes))
 }
 
-// sameSignal is the window in which a second signal is ignored: timeout(1) and some shells signal
-// both a process and its group.
-const sameSignal = time.Second
+// signalDebounce is the window in which a second signal is ignored: timeout(1) and some shells
+// signal both a process and its group.
+const signalDebounce = time.Second
 
 // interruptible cancels the context on the first Ctrl-C or SIGTERM. A second one kills the process.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, func() { time.AfterFunc(sameSignal, stop) })
+	context.AfterFunc(ctx, func() { time.AfterFunc(signalDebounce, stop) })
 	return ctx, stop
 }
 
-// collectorPercent is the default GOGC. The live heap is a few MiB, so at 100 the collector would
+// defaultGCPercent is the default GOGC. The live heap is a few MiB, so at 100 the collector would
 // run every few messages. In the throughput benchmark this saves a fifth of the CPU time.
-const collectorPercent = 400
+const defaultGCPercent = 400
 
 // A source is the worker of one queue or subscription. Sources share nothing that could block.
 type source struct {

@@ -31,7 +31,7 @@ The input is JSON Lines, pretty-printed objects or an array, in UTF-8 or UTF-16,
 message and 2 GiB in total. All of it is validated before the first send. docs/input-files.md lists the members.
 
 Exit codes: 0 if all were sent, 1 if a send failed, 2 for invalid input, settings or usage.`,
-		Example: sys.named(`  echo '{"message_id":"1042","body":{"orderId":"1042","amount":40}}' | {program} send
+		Example: sys.expandName(`  echo '{"message_id":"1042","body":{"orderId":"1042","amount":40}}' | {program} send
   {program} send --check orders.jsonl`),
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

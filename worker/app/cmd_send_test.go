@@ -111,18 +111,18 @@ func TestSend_RejectsInvalidInput(t *testing.T) {
 		args  []string
 		want  string
 	}{
-		{"nothing", "", nil, "there is no message in standard input"},
-		{"blank lines", "\n \n", nil, "there is no message in standard input"},
+		{"nothing", "", nil, "standard input contains no messages"},
+		{"blank lines", "\n \n", nil, "standard input contains no messages"},
 		{"truncated UTF-16", "\xff\xfe{\x00}", nil, "UTF-16"},
-		{"an empty file", "", []string{file("empty", "")}, "there is no message in " + filepath.Join(folder, "empty")},
+		{"an empty file", "", []string{file("empty", "")}, filepath.Join(folder, "empty") + " contains no messages"},
 		{"no file", "", []string{filepath.Join(folder, "none")}, filepath.Join(folder, "none") + ": no such file"},
 		{"a folder", "", []string{folder}, "is a directory"},
 		{"two files", "", []string{"a", "b"}, "accepts at most 1 arg(s)"},
 		{"zeros", "", []string{file("zeros", "{}\x00")}, "line 1:"},
 		{"a compressed file", "", []string{file("gz", "\x1f\x8b\x08\x00rest")}, "line 1:"},
 		{"text of another encoding", "", []string{file("latin", "{\"body\":\"caf\xe9\"}")}, "line 1:"},
-		{"a misspelt member", `{"mesage_id":"1"}`, nil, `there is no member "mesage_id". The members are message_id, message_id_amqp, `},
-		{"a foreign member", `{"quantity":1}`, nil, `there is no member "quantity". The members are message_id, `},
+		{"a misspelt member", `{"mesage_id":"1"}`, nil, `unknown member "mesage_id". The members are message_id, message_id_amqp, `},
+		{"a foreign member", `{"quantity":1}`, nil, `unknown member "quantity". The members are message_id, `},
 		{"a number for an id", `{"message_id":1}`, nil, "message_id: must be a string, and is a number"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -138,7 +138,7 @@ func TestSend_RejectsInvalidInput(t *testing.T) {
 func TestSend_LimitsReportedErrors(t *testing.T) {
 	t.Parallel()
 	_, _, stderr := execute(t, nil, strings.Repeat("oops\n", 25), "send", "--check")
-	require.Contains(t, stderr, "The first faults are")
+	require.Contains(t, stderr, "The first errors are")
 	require.Contains(t, stderr, "line 10:")
 	require.NotContains(t, stderr, "line 11:")
 }

@@ -59,8 +59,8 @@ type config struct {
 	duplicateWindow                     time.Duration
 }
 
-// completed derives the entity path and the default consumer name from the subscription.
-func (c config) completed() config {
+// withDerived derives the entity path and the default consumer name from the subscription.
+func (c config) withDerived() config {
 	if c.topic != "" {
 		c.queue = c.topic + "/Subscriptions/" + c.subscription
 	}
@@ -71,8 +71,8 @@ func (c config) completed() config {
 // sendsTo returns the entity that feeds the worker.
 func (c *config) sendsTo() string { return cmp.Or(c.topic, c.queue) }
 
-// signIn selects the credential for services without a key. It does no I/O.
-func (c *config) signIn() (faults []settingFault) {
+// initCredential selects the credential for services without a key. It does no I/O.
+func (c *config) initCredential() (faults []settingFault) {
 	if c.program.Credential != nil {
 		c.credential = tokenerror.Credential{TokenCredential: c.program.Credential}
 	}
@@ -178,7 +178,7 @@ func (c *config) checkStore() []settingFault {
 	}
 	l.add(c.store.InboxRecordTTL > 0 && !c.inboxRecords(), "WORKER_INBOX_RECORD_TTL",
 		"applies only to separate inbox records. Set WORKER_INBOX_RECORD=true")
-	return addNew(l, named(c.storeOptions(quiet()).Validate()))
+	return addNew(l, faultsByVariable(c.storeOptions(noopTelemetry()).Validate()))
 }
 
 // checkWork validates the processing settings.
@@ -196,7 +196,7 @@ func (c *config) checkWork() []settingFault {
 	_, _, err = net.SplitHostPort(c.httpAddress)
 	l.add(err != nil && c.httpAddress != healthOff, "WORKER_HTTP_ADDRESS",
 		"%q is not an address such as 127.0.0.1:8090 or :8090, nor off", c.httpAddress)
-	return addNew(l, named(c.worker.Validate()))
+	return addNew(l, faultsByVariable(c.worker.Validate()))
 }
 
 // variables maps worker, admission and store fields to the variables that set them.
@@ -245,12 +245,12 @@ func variables() map[string]string {
 	}
 }
 
-// named splits a validation error and attributes each part to its variable.
-func named(err error) []settingFault {
+// faultsByVariable splits a validation error and attributes each part to its variable.
+func faultsByVariable(err error) []settingFault {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var faults []settingFault
 		for _, e := range joined.Unwrap() {
-			faults = append(faults, named(e)...)
+			faults = append(faults, faultsByVariable(e)...)
 		}
 		return faults
 	}

@@ -19,7 +19,7 @@ import (
 func bind(flags *pflag.FlagSet, table []setting) {
 	for _, s := range table {
 		if s.flag != "" {
-			f := flags.VarPF(&settingValue{s.fallback, s.kind.name}, s.flag, "", s.meaning+" ["+s.env+"]")
+			f := flags.VarPF(&settingValue{s.fallback, s.kind.name}, s.flag, "", s.help+" ["+s.env+"]")
 			if s.kind.name == "bool" {
 				f.NoOptDefVal = "true"
 			}
@@ -38,7 +38,7 @@ func (v *settingValue) Type() string          { return v.kind }
 // A check validates settings against each other.
 type check func(*config) []settingFault
 
-func everyCheck() []check {
+func allChecks() []check {
 	return []check{(*config).checkBroker, (*config).checkSubscription, (*config).checkStore, (*config).checkWork}
 }
 
@@ -47,7 +47,7 @@ func everyCheck() []check {
 func resolve(sys system, flags *pflag.FlagSet, table func(*config) []setting, checks ...check) (config, error) {
 	all := sys.sources(flags)
 	if len(all) > 1 {
-		return config{}, wrongUse("%s has several sources; select one with --%s: %s",
+		return config{}, usageErrorf("%s has several sources; select one with --%s: %s",
 			sys.program.Name, sourceFlag, strings.Join(sys.sourceNames(), ", "))
 	}
 	c, faults := readSettings(sys, all[0], flags, table, checks...)
@@ -94,12 +94,12 @@ func readSettings(
 			continue
 		}
 
-		if err := s.take(value); err != nil {
+		if err := s.apply(value); err != nil {
 			faults = append(faults, settingFault{s.env, err.Error()})
 		}
 	}
 
-	for _, check := range append([]check{(*config).applyDeclared, (*config).signIn}, checks...) {
+	for _, check := range append([]check{(*config).applyDeclared, (*config).initCredential}, checks...) {
 		faults = addNew(faults, check(&c))
 	}
 
@@ -107,7 +107,7 @@ func readSettings(
 		faults[i].env = cmp.Or(origins[f.env], f.env)
 	}
 
-	return c.completed(), faults
+	return c.withDerived(), faults
 }
 
 // variables returns the environment as a map, and an error for each misspelt setting.
@@ -122,8 +122,8 @@ func (s system) variables() (map[string]string, []settingFault) {
 	var faults []settingFault
 	known := s.variableNames()
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if meant := misspelt(name, known); meant != "" && !ofService(name, values) {
-			faults = append(faults, settingFault{name, "there is no such setting; did you mean " + meant + "?"})
+		if intended := intendedSetting(name, known); intended != "" && !isKubernetesServiceVar(name, values) {
+			faults = append(faults, settingFault{name, "there is no such setting; did you mean " + intended + "?"})
 		}
 		for _, p := range s.program.Sources {
 			if own, ok := strings.CutPrefix(name, variablePrefix(p.Name)); ok &&
@@ -166,9 +166,10 @@ func faultsError(faults []settingFault) error {
 		fmt.Errorf("invalid configuration, %d error(s):\n%w", len(faults), errors.Join(indent(faults)...)))
 }
 
-// ofService reports whether Kubernetes injected the variable. For a service named worker-health it
-// sets WORKER_HEALTH_SERVICE_HOST, WORKER_HEALTH_PORT, WORKER_HEALTH_PORT_8080_TCP and others.
-func ofService(name string, values map[string]string) bool {
+// isKubernetesServiceVar reports whether Kubernetes injected the variable. For a service named
+// worker-health it sets WORKER_HEALTH_SERVICE_HOST, WORKER_HEALTH_PORT, WORKER_HEALTH_PORT_8080_TCP
+// and others.
+func isKubernetesServiceVar(name string, values map[string]string) bool {
 	for v := range values {
 		service, ok := strings.CutSuffix(v, "_SERVICE_HOST")
 		if ok && (strings.HasPrefix(name, service+"_SERVICE_") || strings.HasPrefix(name, service+"_PORT")) {
@@ -178,29 +179,29 @@ func ofService(name string, values map[string]string) bool {
 	return false
 }
 
-// misspelt returns the setting that name was probably meant to be, or "". Lower case, hyphens and a
-// different last word count as misspellings. Short names tolerate fewer edits, because unrelated
-// ones are close: WORKER_ID is three edits from WORKER_KEY.
-func misspelt(name string, known []string) (meant string) {
+// intendedSetting returns the setting that name was probably meant to be, or "". Lower case,
+// hyphens and a different last word count as misspellings. Short names tolerate fewer edits,
+// because unrelated ones are close: WORKER_ID is three edits from WORKER_KEY.
+func intendedSetting(name string, known []string) (intended string) {
 	if slices.Contains(known, name) {
 		return ""
 	}
 
 	name = strings.ReplaceAll(strings.ToUpper(name), "-", "_")
 	reserved := reservedGroups.MatchString(name)
-	least := 0
+	minimum := 0
 	for _, k := range known {
 		if len(name) > 2*len(k) {
 			continue
 		}
 		d := editDistance(name, k)
 		near := d <= min(3, max(1, len(k)/6)) || reserved && (sameGroup(name, k) || sameGroup(k, name))
-		if near && (meant == "" || d < least) {
-			meant, least = k, d
+		if near && (intended == "" || d < minimum) {
+			intended, minimum = k, d
 		}
 	}
 
-	return meant
+	return intended
 }
 
 // reservedGroups are the prefixes under which an unknown variable is an error. The list must not

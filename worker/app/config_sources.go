@@ -96,7 +96,7 @@ func resolveSources(sys system, flags *pflag.FlagSet) ([]config, error) {
 	var all []config
 	var faults []settingFault
 	for _, p := range sys.sources(flags) {
-		c, found := readSettings(sys, p, flags, (*config).settings, everyCheck()...)
+		c, found := readSettings(sys, p, flags, (*config).settings, allChecks()...)
 		faults = append(
 			faults,
 			slices.DeleteFunc(found,
@@ -104,13 +104,13 @@ func resolveSources(sys system, flags *pflag.FlagSet) ([]config, error) {
 		all = append(all, c)
 	}
 	if len(faults) == 0 {
-		faults = clashes(all)
+		faults = sourceConflicts(all)
 	}
 	return all, faultsError(faults)
 }
 
-// clashes finds sources that would compete for messages or mistake each other's keys.
-func clashes(all []config) []settingFault {
+// sourceConflicts finds sources that would compete for messages or mistake each other's keys.
+func sourceConflicts(all []config) []settingFault {
 	var l faultList
 	for i, c := range all {
 		for _, other := range all[:i] {

@@ -25,7 +25,7 @@ func settle(t *testing.T, environ []string, args ...string) (config, error) {
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	bind(flags, new(config).settings())
 	require.NoError(t, flags.Parse(args))
-	return resolve(system{testProgram(), Process{Environ: environ}}, flags, (*config).settings, everyCheck()...)
+	return resolve(system{testProgram(), Process{Environ: environ}}, flags, (*config).settings, allChecks()...)
 }
 
 func TestConfig_RequiresOnlyEndpoints(t *testing.T) {
@@ -130,7 +130,7 @@ func TestConfig_AppliesRetrySettings(t *testing.T) {
 		"WORKER_BREAKER_FAILURES=9", "WORKER_BREAKER_PROBE_BASE=3s", "WORKER_BREAKER_PROBE_MAX=40s",
 		"WORKER_WATCHDOG_SILENCE=30s", "WORKER_WATCHDOG_STUCK=5s", "WORKER_WATCHDOG_NOT_RECEIVING=9m"})
 	require.NoError(t, err)
-	w := c.workerConfig(quiet())
+	w := c.workerConfig(noopTelemetry())
 	require.Equal(t, worker.RetryConfig{Attempts: 7, Base: 2 * time.Second, Max: 20 * time.Second, HoldFor: 3 * time.Minute, Spread: time.Hour, MaxLocked: 2000}, w.Retry)
 	require.Equal(t, worker.BreakerConfig{Failures: 9, ProbeBase: 3 * time.Second, ProbeMax: 40 * time.Second}, w.Breaker)
 	require.Equal(t, worker.WatchdogConfig{Silence: 30 * time.Second, Stuck: 5 * time.Second, NotReceiving: 9 * time.Minute}, w.Watchdog)
@@ -158,7 +158,7 @@ func TestConfig_FieldErrorsNameTheirVariable(t *testing.T) {
 		Admission: admission.Config{Consumer: " x", Form: "bytes", Ignore: []string{"/a"}, Only: []string{"b", "/a/b"}},
 	}
 
-	faults := named(errors.Join(wrong.Validate(), cosmosstore.Options{Key: "x", Database: "a/b", InboxRecordTTL: -1, Lifetime: cosmosstore.Lifetime{Lock: -1}}.Validate()))
+	faults := faultsByVariable(errors.Join(wrong.Validate(), cosmosstore.Options{Key: "x", Database: "a/b", InboxRecordTTL: -1, Lifetime: cosmosstore.Lifetime{Lock: -1}}.Validate()))
 	require.Greater(t, len(faults), 20)
 	for _, f := range faults {
 		require.Regexp(t, `^(WORKER|COSMOS)_[A-Z_]+: `, f.Error())
@@ -192,7 +192,7 @@ func TestConfig_ErrorsNameTheFlagOrVariableUsed(t *testing.T) {
 	t.Parallel()
 	_, err := settle(t, []string{"SERVICEBUS_NAMESPACE_FQDN=shop.servicebus.windows.net", "COSMOS_ENDPOINT=https://shop.documents.azure.com", "WORKER_CONSUMER=x"},
 		"--consumer", " x", "--lock-duration", "1h")
-	require.ErrorContains(t, err, `--consumer: consumer " x" begins or ends with a blank`)
+	require.ErrorContains(t, err, `--consumer: consumer " x" has leading or trailing whitespace`)
 	require.ErrorContains(t, err, "--lock-duration: 1h is outside the range 5s to 5m0s")
 }
 
@@ -220,7 +220,7 @@ func TestConfig_RejectsMisspeltVariables(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			require.Equal(t, tt.meant, misspelt(tt.variable, system{}.variableNames()))
+			require.Equal(t, tt.meant, intendedSetting(tt.variable, system{}.variableNames()))
 		})
 	}
 }

@@ -14,27 +14,28 @@ import (
 	"github.com/orderworker/orderworker/worker/admission"
 )
 
-// A kind binds a parser to a field and names its type for the help. It implements [pflag.Value].
-type kind struct {
+// A flagValue binds a parser to a field and names its type for the help. It implements
+// [pflag.Value].
+type flagValue struct {
 	name string
 	set  func(string) error
-	held func() any
+	get  func() any
 }
 
 // Set, Type and String implement [pflag.Value].
-func (k kind) Set(text string) error { return k.set(text) }
+func (k flagValue) Set(text string) error { return k.set(text) }
 
-func (k kind) Type() string { return k.name }
+func (k flagValue) Type() string { return k.name }
 
-func (k kind) String() string {
-	if v := k.held(); !reflect.ValueOf(v).IsZero() {
+func (k flagValue) String() string {
+	if v := k.get(); !reflect.ValueOf(v).IsZero() {
 		return fmt.Sprint(v)
 	}
-	return "" // help shows no default then
+	return "" // omits the default from the help
 }
 
-func parsed[T any](name string, field *T, parse func(string) (T, error)) kind {
-	return kind{name, func(text string) error {
+func newValue[T any](name string, field *T, parse func(string) (T, error)) flagValue {
+	return flagValue{name, func(text string) error {
 		v, err := parse(text)
 		if err == nil {
 			*field = v
@@ -43,16 +44,16 @@ func parsed[T any](name string, field *T, parse func(string) (T, error)) kind {
 	}, func() any { return *field }}
 }
 
-func text[T ~string](field *T) kind {
-	return parsed("string", field, func(v string) (T, error) { return T(v), nil })
+func stringValue[T ~string](field *T) flagValue {
+	return newValue("string", field, func(v string) (T, error) { return T(v), nil })
 }
 
-// queueName accepts an entity name, but not the path of a subscription or subqueue.
-func queueName(v string) (string, error) {
+// parseQueueName accepts an entity name, but not the path of a subscription or subqueue.
+func parseQueueName(v string) (string, error) {
 	path := strings.ToLower(v)
 	switch {
 	case strings.Contains(path, "sharedaccess"),
-		strings.Contains(path, "endpoint="): // it holds a secret, so nothing of it is repeated
+		strings.Contains(path, "endpoint="): // contains a secret, so the error must not quote it
 		return "", errors.New(
 			"this is a connection string. Put it in SERVICEBUS_CONNECTION_STRING, and the queue name here")
 	case strings.Contains(path, "/subscriptions/"):
@@ -69,45 +70,45 @@ func queueName(v string) (string, error) {
 	return v, nil
 }
 
-// longest is the maximum for durations without a specific limit.
-const longest = 100 * 365 * 24 * time.Hour
+// maxDurationSetting is the maximum for durations without a specific limit.
+const maxDurationSetting = 100 * 365 * 24 * time.Hour
 
 // azureUnlimited starts the ISO 8601 form of TimeSpan.MaxValue, which Azure shows for "no limit".
 const azureUnlimited = "P10675199D"
 
-func duration(field *time.Duration, least, most time.Duration) kind {
-	return parsed("duration", field, func(v string) (time.Duration, error) {
-		if most == longest && strings.HasPrefix(v, azureUnlimited) {
-			return longest, nil
+func durationValue(field *time.Duration, minimum, maximum time.Duration) flagValue {
+	return newValue("duration", field, func(v string) (time.Duration, error) {
+		if maximum == maxDurationSetting && strings.HasPrefix(v, azureUnlimited) {
+			return maxDurationSetting, nil
 		}
 
 		d, err := messagejson.ParseDuration(v)
-		if err == nil && (d < least || d > most) {
-			err = fmt.Errorf("%s is outside the range %s to %s", v, least, most)
+		if err == nil && (d < minimum || d > maximum) {
+			err = fmt.Errorf("%s is outside the range %s to %s", v, minimum, maximum)
 		}
 		return d, err
 	})
 }
 
-// most is the maximum for integers without a specific limit.
-const most = 1_000_000_000
+// maxIntSetting is the maximum for integers without a specific limit.
+const maxIntSetting = 1_000_000_000
 
-func whole[T int | int64](field *T, least, most T) kind {
-	return parsed("int", field, wholeNumber(least, most))
+func intValue[T int | int64](field *T, minimum, maximum T) flagValue {
+	return newValue("int", field, intParser(minimum, maximum))
 }
 
-func wholeNumber[T int | int64](least, most T) func(string) (T, error) {
+func intParser[T int | int64](minimum, maximum T) func(string) (T, error) {
 	return func(v string) (T, error) {
 		n, err := strconv.ParseInt(v, 10, 64)
-		if err != nil || n < int64(least) || n > int64(most) {
-			return 0, fmt.Errorf("%q is not an integer from %d to %d", v, least, most)
+		if err != nil || n < int64(minimum) || n > int64(maximum) {
+			return 0, fmt.Errorf("%q is not an integer from %d to %d", v, minimum, maximum)
 		}
 		return T(n), nil
 	}
 }
 
-func yesNo(field *bool) kind {
-	return parsed("bool", field, func(v string) (bool, error) {
+func boolValue(field *bool) flagValue {
+	return newValue("bool", field, func(v string) (bool, error) {
 		b, err := strconv.ParseBool(v)
 		if err != nil {
 			return false, fmt.Errorf("%q is neither true nor false", v)
@@ -116,41 +117,41 @@ func yesNo(field *bool) kind {
 	})
 }
 
-// among accepts one of the words, in any case and with spaces for hyphens.
-func among[T ~string](words ...T) func(string) (T, error) {
+// enumParser accepts one of the words, in any case and with spaces for hyphens.
+func enumParser[T ~string](words ...T) func(string) (T, error) {
 	return func(v string) (T, error) {
-		spelt := strings.ReplaceAll(v, " ", "-")
-		i := slices.IndexFunc(words, func(w T) bool { return strings.EqualFold(string(w), spelt) })
+		normalized := strings.ReplaceAll(v, " ", "-")
+		i := slices.IndexFunc(words, func(w T) bool { return strings.EqualFold(string(w), normalized) })
 		if i < 0 {
-			return "", fmt.Errorf("%q is not one of %s", v, joined(words, ", "))
+			return "", fmt.Errorf("%q is not one of %s", v, joinStrings(words, ", "))
 		}
 		return words[i], nil
 	}
 }
 
-func oneOf[T ~string](field *T, words ...T) kind {
-	return parsed(joined(words, "|"), field, among(words...))
+func enumValue[T ~string](field *T, words ...T) flagValue {
+	return newValue(joinStrings(words, "|"), field, enumParser(words...))
 }
 
-// either is a bool with custom words for false and true.
-func either(field *bool, no, yes string) kind {
-	return parsed(no+"|"+yes, field, func(v string) (bool, error) {
-		v, err := among(no, yes)(v)
+// namedBoolValue is a bool with custom words for false and true.
+func namedBoolValue(field *bool, no, yes string) flagValue {
+	return newValue(no+"|"+yes, field, func(v string) (bool, error) {
+		v, err := enumParser(no, yes)(v)
 		return v == yes, err
 	})
 }
 
-func level(field *slog.Level) kind {
-	return parsed("debug|info|warn|error", field, func(v string) (l slog.Level, err error) {
-		if v, err = among("debug", "info", "warn", "error")(v); err == nil {
+func levelValue(field *slog.Level) flagValue {
+	return newValue("debug|info|warn|error", field, func(v string) (l slog.Level, err error) {
+		if v, err = enumParser("debug", "info", "warn", "error")(v); err == nil {
 			err = l.UnmarshalText([]byte(v))
 		}
 		return l, err
 	})
 }
 
-// joined is [strings.Join] for words of any type.
-func joined[T ~string](words []T, separator string) string {
+// joinStrings is [strings.Join] for words of any type.
+func joinStrings[T ~string](words []T, separator string) string {
 	names := make([]string, len(words))
 	for i, w := range words {
 		names[i] = string(w)
@@ -158,9 +159,9 @@ func joined[T ~string](words []T, separator string) string {
 	return strings.Join(names, separator)
 }
 
-// listOf accepts comma-separated values.
-func listOf[T any](name string, field *[]T, parse func(string) (T, error)) kind {
-	return parsed(name, field, func(v string) ([]T, error) {
+// listValue accepts comma-separated values.
+func listValue[T any](name string, field *[]T, parse func(string) (T, error)) flagValue {
+	return newValue(name, field, func(v string) ([]T, error) {
 		all := *field // a flag may be given more than once
 		for text := range strings.SplitSeq(v, ",") {
 			one, err := parse(strings.TrimSpace(text))
@@ -173,23 +174,23 @@ func listOf[T any](name string, field *[]T, parse func(string) (T, error)) kind 
 	})
 }
 
-// destination accepts a queue or topic name.
-func destination(v string) (string, error) {
+// parseDestination accepts a queue or topic name.
+func parseDestination(v string) (string, error) {
 	if v == "" {
 		return "", errors.New("the list has an empty name")
 	}
-	return queueName(v)
+	return parseQueueName(v)
 }
 
-func pointer(v string) (string, error) {
+func parsePointer(v string) (string, error) {
 	if !strings.HasPrefix(v, "/") {
 		return "", fmt.Errorf("%q is not a JSON pointer; write /name or /outer/inner, separated by commas", v)
 	}
 	return v, nil
 }
 
-// trimmed removes the whitespace that pasting, or an env file with CRLF, adds to a value.
-func trimmed(v string) (string, error) { return strings.TrimSpace(v), nil }
+// parseTrimmed removes the whitespace that pasting, or an env file with CRLF, adds to a value.
+func parseTrimmed(v string) (string, error) { return strings.TrimSpace(v), nil }
 
 const fixCosmosConnectionString = "Put its AccountEndpoint in COSMOS_ENDPOINT, and use an identity or put its " +
 	"AccountKey in COSMOS_KEY"
@@ -203,8 +204,9 @@ func cosmosValue[T ~string](v string) (T, error) {
 	return T(strings.TrimSpace(v)), nil
 }
 
-// consumerName validates the name in every command, because a stray character changes every key.
-func consumerName(v string) (string, error) { return v, admission.Config{Consumer: v}.Validate() }
+// parseConsumerName validates the name in every command, because a stray character changes every
+// key.
+func parseConsumerName(v string) (string, error) { return v, admission.Config{Consumer: v}.Validate() }
 
 func addressOrOff(v string) (string, error) {
 	if strings.EqualFold(v, healthOff) {

@@ -56,9 +56,9 @@ func (s system) variableWarning(name string, values map[string]string, known []s
 		return pointerWarning(values[name])
 	case own == "COSMOS_CONNECTION_STRING":
 		return "is ignored. " + fixCosmosConnectionString
-	case !strings.HasPrefix(own, "WORKER_"), slices.Contains(known, name), ofService(name, values):
+	case !strings.HasPrefix(own, "WORKER_"), slices.Contains(known, name), isKubernetesServiceVar(name, values):
 		return ""
-	case misspelt(name, known) != "":
+	case intendedSetting(name, known) != "":
 		return "" // reported as an error
 	}
 

@@ -46,7 +46,7 @@ func TestSettings_AcceptCommonSpellings(t *testing.T) {
 	require.Equal(t, slog.LevelWarn, c.logLevel)
 	require.Equal(t, healthOff, c.healthAddress)
 	require.True(t, c.worker.LookFirst)
-	require.Equal(t, longest, c.store.Lifetime.TimeToLive)
+	require.Equal(t, maxDurationSetting, c.store.Lifetime.TimeToLive)
 	require.Equal(t, emulatorString, c.connectionString)
 }
 

@@ -45,11 +45,11 @@ func (c config) serviceBus() (*azservicebus.Client, error) {
 var errConnectionString = errors.New(
 	"SERVICEBUS_CONNECTION_STRING is invalid; copy the complete connection string")
 
-// applicationID names a program in the requests that it sends. The SDKs take at most 24 characters.
+// applicationID identifies the program in requests. The SDKs allow at most 24 characters.
 func applicationID(program string) string { return program[:min(len(program), 24)] }
 
-// quiet returns telemetry that discards everything, for interactive commands.
-func quiet() *telemetry { return &telemetry{log: slog.New(slog.DiscardHandler)} }
+// noopTelemetry returns telemetry that discards everything, for interactive commands.
+func noopTelemetry() *telemetry { return &telemetry{log: slog.New(slog.DiscardHandler)} }
 
 // inboxRecords reports whether inbox records are separate documents. They must be whenever a
 // message's first document might be missing, changed, or in a shared partition, and for claims.

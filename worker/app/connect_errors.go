@@ -28,35 +28,36 @@ func (p *brokerProblem) Error() string { return p.text + ". " + p.fix }
 
 func (p *brokerProblem) Unwrap() error { return p.cause }
 
-// problemOf explains a Service Bus error, quoting the service. It returns nil for other errors.
-func problemOf(c config, err error) *brokerProblem {
-	return problemWith(fmt.Sprintf("queue %q at %s", c.queue, c.broker()), err, brokerfault.Fault.Advice)
+// receivingProblem explains a Service Bus error, quoting the service. It returns nil for other
+// errors.
+func receivingProblem(c config, err error) *brokerProblem {
+	return newBrokerProblem(fmt.Sprintf("queue %q at %s", c.queue, c.broker()), err, brokerfault.Fault.Advice)
 }
 
-// sendingProblem is problemOf for a destination.
+// sendingProblem is receivingProblem for a destination.
 func sendingProblem(c config, to string, err error) *brokerProblem {
-	return problemWith(fmt.Sprintf("%q at %s", to, c.broker()), err, brokerfault.Fault.SendingAdvice)
+	return newBrokerProblem(fmt.Sprintf("%q at %s", to, c.broker()), err, brokerfault.Fault.SendingAdvice)
 }
 
-func problemWith(where string, err error, advice func(brokerfault.Fault) string) *brokerProblem {
-	if err == nil || notOfBroker(err) {
+func newBrokerProblem(where string, err error, advice func(brokerfault.Fault) string) *brokerProblem {
+	if err == nil || isNonBrokerError(err) {
 		return nil
 	}
 
-	cause, said := brokerfault.Cause(err), brokerfault.Said(err)
+	cause, response := brokerfault.Cause(err), brokerfault.Said(err)
 	fault := brokerfault.Of(cause)
 	what, fix, _ := strings.Cut(advice(fault), ". ")
 	switch {
 	case fault == brokerfault.NoToken:
 		fix = tokenerror.Fix
-	case said == "" && (fault == brokerfault.Connection || fault == brokerfault.Canceled || fault == brokerfault.Unknown):
+	case response == "" && (fault == brokerfault.Connection || fault == brokerfault.Canceled || fault == brokerfault.Unknown):
 		if what, fix = connectionProblem(cause); what == "" {
 			return nil
 		}
 	}
 
-	if said = cmp.Or(said, brokerfault.Text(cause)); said != "" {
-		what += " (" + said + ")"
+	if response = cmp.Or(response, brokerfault.Text(cause)); response != "" {
+		what += " (" + response + ")"
 	}
 
 	return &brokerProblem{
@@ -66,9 +67,9 @@ func problemWith(where string, err error, advice func(brokerfault.Fault) string)
 	}
 }
 
-// notOfBroker reports whether err is already explained, or concerns the store, a file or a
+// isNonBrokerError reports whether err is already explained, or concerns the store, a file or a
 // listener. Those wrap system errors that look like connection failures.
-func notOfBroker(err error) bool {
+func isNonBrokerError(err error) bool {
 	_, explained := errors.AsType[*brokerProblem](err)
 	_, store := errors.AsType[*worker.UnavailableError](err)
 	_, file := errors.AsType[*fs.PathError](err)

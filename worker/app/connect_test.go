@@ -68,7 +68,7 @@ func TestConnect_DistinguishesWrongPeerFromUnreachable(t *testing.T) {
 	}
 
 	silent := peer(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
-	p := problemOf(config{connectionString: "Endpoint=sb://" + silent + ";SharedAccessKeyName=k;SharedAccessKey=s"}, context.DeadlineExceeded)
+	p := receivingProblem(config{connectionString: "Endpoint=sb://" + silent + ";SharedAccessKeyName=k;SharedAccessKey=s"}, context.DeadlineExceeded)
 	require.ErrorContains(t, p, "cannot be reached, or does not respond to AMQP")
 }
 
@@ -105,10 +105,10 @@ func TestConnect_ExplainsMissingCredential(t *testing.T) {
 	t.Parallel()
 	err := noToken{errors.New("DefaultAzureCredential: failed to acquire a token.\nAttempted credentials:\n\tAzureCLICredential: az is not installed")}
 	r := checkReport{config: config{namespace: "shop.servicebus.windows.net"}}
-	r.aboutQueue(fmt.Errorf("put-token: %w", err))
+	r.addQueueError(fmt.Errorf("put-token: %w", err))
 	f := r.Findings[0]
 	require.Contains(t, f.Text, "az is not installed")
-	require.Contains(t, f.Text, "shop.servicebus.windows.net: the identity gets no token")
+	require.Contains(t, f.Text, "shop.servicebus.windows.net: cannot acquire a token")
 	for _, word := range []string{"az login", "AZURE_CLIENT_ID", "AZURE_TOKEN_CREDENTIALS"} {
 		require.Contains(t, f.Fix, word)
 	}
@@ -123,18 +123,18 @@ func (noToken) NonRetriable() {}
 func TestConnect_QuotesServiceErrors(t *testing.T) {
 	t.Parallel()
 	const firewall = "Ip has been prevented to connect to the endpoint."
-	said := func(a fault.Action, text string) fault.Action { a.Body = text; return a }
+	response := func(a fault.Action, text string) fault.Action { a.Body = text; return a }
 	for _, tt := range []struct {
 		name   string
 		rule   *fault.Rule
 		want   []string
 		refuse []string
 	}{
-		{"a firewall at the token", fault.On("servicebus.put-token").Always().Before(said(fault.Reply(401, 0), firewall)),
+		{"a firewall at the token", fault.On("servicebus.put-token").Always().Before(response(fault.Reply(401, 0), firewall)),
 			[]string{firewall, "firewall", "private endpoint", "role"}, []string{"cannot be reached"}},
-		{"a firewall at the link", fault.On("servicebus.attach").Always().Before(said(fault.Reject("amqp:unauthorized-access"), firewall)),
+		{"a firewall at the link", fault.On("servicebus.attach").Always().Before(response(fault.Reject("amqp:unauthorized-access"), firewall)),
 			[]string{firewall, "firewall", "private endpoint", "role"}, []string{"cannot be reached"}},
-		{"an error of the broker's own", fault.On("servicebus.attach").Always().Before(said(fault.Reject("amqp:internal-error"), "The service was unable to process the request; please retry the operation.")),
+		{"an error of the broker's own", fault.On("servicebus.attach").Always().Before(response(fault.Reject("amqp:internal-error"), "The service was unable to process the request; please retry the operation.")),
 			[]string{"answers", "amqp:internal-error", "unable to process the request", "health"}, []string{"cannot be reached", "Check the address, firewall"}},
 	} {
 		for _, command := range [][]string{{"check"}, {"send"}, {"deadletter", "list"}} {
@@ -157,6 +157,6 @@ func TestConnect_QuotesServiceErrors(t *testing.T) {
 func TestConnect_FileErrorIsNotABrokerError(t *testing.T) {
 	t.Parallel()
 	_, err := os.Open("nosuch")
-	require.Nil(t, problemOf(config{}, err))
-	require.Nil(t, problemOf(config{}, errors.New("something else")))
+	require.Nil(t, receivingProblem(config{}, err))
+	require.Nil(t, receivingProblem(config{}, errors.New("something else")))
 }

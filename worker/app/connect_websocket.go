@@ -23,8 +23,8 @@ const (
 // handshakeTimeout bounds the proxy tunnel, TLS and the upgrade together.
 const handshakeTimeout = 15 * time.Second
 
-// webSocketClient honours HTTPS_PROXY and NO_PROXY. It follows no redirects, because tokens are sent
-// over the resulting connection.
+// webSocketClient honours HTTPS_PROXY and NO_PROXY. It follows no redirects, because tokens are
+// sent over the resulting connection.
 var webSocketClient = &http.Client{
 	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: handshakeTimeout},
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -69,8 +69,8 @@ func (c config) dialer() func(context.Context) (net.Conn, error) {
 	}
 }
 
-// An abruptConn skips the WebSocket closing handshake. AMQP has its own, and waiting for a dead peer
-// would delay reconnecting.
+// An abruptConn skips the WebSocket closing handshake. AMQP has its own, and waiting for a dead
+// peer would delay reconnecting.
 type abruptConn struct {
 	net.Conn
 	ws *websocket.Conn

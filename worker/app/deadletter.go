@@ -7,7 +7,7 @@ import (
 )
 
 func newDeadletter(sys system) *cobra.Command {
-	c := group("deadletter", "Inspect and resolve dead letters")
+	c := newCommandGroup("deadletter", "Inspect and resolve dead letters")
 	c.Long = `Inspect and resolve dead letters.
 
 Each dead letter gets a verdict that states whether it was applied. list, show, diff, export, plan

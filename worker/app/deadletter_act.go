@@ -12,25 +12,25 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter"
 )
 
-// bindWho adds the flags for the operator's name and reason.
-func bindWho(flags *pflag.FlagSet, c *deadletter.Command) {
+// bindAuditFlags adds the flags for the operator's name and reason.
+func bindAuditFlags(flags *pflag.FlagSet, c *deadletter.Command) {
 	flags.StringVar(&c.Why, "reason", "", "reason to record in the journal (required)")
 	flags.StringVar(&c.Actor, "actor", "", "name to record in the journal (default: the current user)")
 }
 
 // bindAction adds the flags of every command that acts on messages named by sequence number.
 func (t *task) bindAction(flags *pflag.FlagSet) {
-	bindWho(flags, &t.Command)
+	bindAuditFlags(flags, &t.Command)
 	bindChoice(flags, &t.Command.Choice)
-	flags.BoolVar(&t.dry, "dry-run", false, "show what would happen without changing anything")
+	flags.BoolVar(&t.dryRun, "dry-run", false, "show what would happen without changing anything")
 }
 
 // bindLocks adds the flags that control message locking.
 func (t *task) bindLocks(flags *pflag.FlagSet) {
 	t.Command.LockLimit = deadletter.DefaultLockLimit
-	flags.Var(whole(&t.Command.LockLimit, 0, most), "lock-limit",
+	flags.Var(intValue(&t.Command.LockLimit, 0, maxIntSetting), "lock-limit",
 		"maximum number of other dead letters to lock while reaching the selected ones")
-	flags.Var(duration(&t.Command.Patience, 0, longest), "wait",
+	flags.Var(durationValue(&t.Command.Patience, 0, maxDurationSetting), "wait",
 		"how long to wait for another process's locks (default: slightly over the lock duration)")
 }
 
@@ -42,19 +42,19 @@ func bindChoice(flags *pflag.FlagSet, c *deadletter.Choice) {
 }
 
 func bindTTL(flags *pflag.FlagSet, c *deadletter.Choice) {
-	flags.Var(parsed("duration", &c.NewTTL, deadletter.ParseTTL), "ttl",
+	flags.Var(newValue("duration", &c.NewTTL, deadletter.ParseTTL), "ttl",
 		"time to live of resubmitted copies, such as 24h or P1D; required for expired messages")
 }
 
-// sign sets a command's actor, and requires a reason if the command has an effect.
-func sign(sys system, c *deadletter.Command, effect bool) error {
+// setActor sets a command's actor, and requires a reason if the command has an effect.
+func setActor(sys system, c *deadletter.Command, effect bool) error {
 	c.Actor = actorOf(sys, c.Actor)
 	switch {
 	case !effect:
 	case strings.TrimSpace(c.Why) == "":
-		return wrongUse("--reason is missing. Example: --reason \"ticket 4711: store was down\"")
+		return usageErrorf("--reason is missing. Example: --reason \"ticket 4711: store was down\"")
 	case utf8.RuneCountInString(c.Why) > deadletter.MaxWhy:
-		return wrongUse(
+		return usageErrorf(
 			"--reason has more than %d characters. Refer to a ticket instead",
 			deadletter.MaxWhy)
 	}
@@ -99,17 +99,17 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 		Long:  actHelp[a].short + ".\n\n" + actHelp[a].long,
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			numbers, err := sequences(args)
+			numbers, err := parseSequences(args)
 			switch {
 			case err != nil:
 				return err
 			case (choice.Program != "") != iKnow:
-				return wrongUse("--program and --i-know must be used together")
+				return usageErrorf("--program and --i-know must be used together")
 			}
 
 			if a == deadletter.Resolve {
 				if choice.Resolution, err = deadletter.ParseResolution(found, outcome); err != nil {
-					return wrongUse("--as, --outcome: %w", err)
+					return usageErrorf("--as, --outcome: %w", err)
 				}
 			}
 

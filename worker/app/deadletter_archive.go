@@ -37,7 +37,7 @@ func (a *archive) keep(l *deadletter.DeadLetter) error {
 	if a.file == nil {
 		f, err := openArchive(a.name)
 		if err != nil {
-			return fmt.Errorf("%w. Give another file with --archive, or keep nothing with --no-archive", err)
+			return fmt.Errorf("%w. Choose another file with --archive, or disable archiving with --no-archive", err)
 		}
 		a.file = f
 	}
@@ -49,7 +49,7 @@ func (a *archive) keep(l *deadletter.DeadLetter) error {
 
 	line = append(line, '\n')
 	if n, err := a.file.Write(line); err != nil {
-		return errors.Join(err, a.takeBack(n))
+		return errors.Join(err, a.truncatePartial(n))
 	}
 	if err := a.file.Sync(); err != nil {
 		return err
@@ -75,8 +75,8 @@ func openArchive(name string) (*os.File, error) {
 	return f, err
 }
 
-// takeBack removes a partially written line, unless another process has appended since.
-func (a *archive) takeBack(written int) error {
+// truncatePartial removes a partially written line, unless another process has appended since.
+func (a *archive) truncatePartial(written int) error {
 	end, err := a.file.Seek(0, io.SeekCurrent)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (a *archive) close(sys system, c config) error {
 	defer a.mu.Unlock()
 	if a.kept > 0 {
 		again := c.suggest(`deadletter import %s --execute --reason "..."`, deadletter.ShellWord(a.name))
-		fmt.Fprintf(sys.Stderr, "The discarded messages are kept in %s. To apply them after all:  %s\n", a.name, again)
+		fmt.Fprintf(sys.Stderr, "The discarded messages are kept in %s. To apply them later:  %s\n", a.name, again)
 	}
 	if a.file == nil {
 		return nil

@@ -25,10 +25,10 @@ func newDeadletterEdit(sys system) *cobra.Command {
 Prints the changes and runs the handler on the corrected message. Once that is committed, the
 original is archived and removed. An edit never overwrites stored documents: giving a conflict a
 new key creates a second set of documents, and needs --accept-warning.`,
-		Example: sys.named(`  {program} deadletter edit 17 --body-file fixed.json --reason "ticket 4711"`),
+		Example: sys.expandName(`  {program} deadletter edit 17 --body-file fixed.json --reason "ticket 4711"`),
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			n, err := sequence(args[0])
+			n, err := parseSequence(args[0])
 			if err != nil {
 				return withCode(exitUsage, err)
 			}
@@ -38,7 +38,7 @@ new key creates a second set of documents, and needs --accept-warning.`,
 				if bodyFile != "" {
 					correction.Body, err = readBody(sys, bodyFile, r.Settings().RawBodies)
 					if err != nil {
-						return wrongUse("--body-file %s: %w", bodyFile, err)
+						return usageErrorf("--body-file %s: %w", bodyFile, err)
 					}
 				}
 

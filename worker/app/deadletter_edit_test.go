@@ -104,7 +104,7 @@ func TestJournal_KeepsLargeSequenceNumbersAndBodies(t *testing.T) {
 	_, settings := serve(t, testenv.Options{})
 	cfg, err := settle(t, environOf(settings))
 	require.NoError(t, err)
-	store, err := cfg.openStore(t.Context(), quiet())
+	store, err := cfg.openStore(t.Context(), noopTelemetry())
 	require.NoError(t, err)
 	defer store.Close()
 	journal := cosmosJournal{store.Journal()}

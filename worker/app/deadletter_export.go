@@ -25,11 +25,11 @@ The format is that of the send command, plus the broker's properties. A message 
 represent is embedded in its AMQP encoding. The output contains message bodies, so protect it
 accordingly.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			if f.Sequences, err = sequences(args); err != nil {
+			if f.Sequences, err = parseSequences(args); err != nil {
 				return err
 			}
 			if archived && len(args) == 0 {
-				return wrongUse("--archived needs sequence numbers; deadletter log lists them")
+				return usageErrorf("--archived needs sequence numbers; deadletter log lists them")
 			}
 
 			return withReview(c, sys, func(ctx context.Context, r *review) error {
@@ -62,7 +62,7 @@ func writeFile(name string, out io.Writer, write func(io.Writer) error) error {
 
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return wrongUse("%s exists already; give another name", name)
+		return usageErrorf("%s already exists; choose another name", name)
 	}
 	if err != nil {
 		return err
@@ -74,8 +74,8 @@ func writeFile(name string, out io.Writer, write func(io.Writer) error) error {
 	return nil
 }
 
-// export writes the matching dead letters to out, and their count to told.
-func (r *review) export(ctx context.Context, out, told io.Writer, f deadletter.Filter) error {
+// export writes the matching dead letters to out, and their count to status.
+func (r *review) export(ctx context.Context, out, status io.Writer, f deadletter.Filter) error {
 	n := 0
 	for item, err := range r.List(ctx, f) {
 		if err != nil {
@@ -87,7 +87,7 @@ func (r *review) export(ctx context.Context, out, told io.Writer, f deadletter.F
 		n++
 	}
 
-	fmt.Fprintf(told, "%d dead letter(s) exported\n", n)
+	fmt.Fprintf(status, "%d dead letter(s) exported\n", n)
 	if n < len(f.Sequences) {
 		return withCode(exitAbsent,
 			fmt.Errorf("%d of %d dead letters were not found or do not match", len(f.Sequences)-n, len(f.Sequences)))

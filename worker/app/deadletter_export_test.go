@@ -63,12 +63,12 @@ func TestArchiveFile_SharedByTwoRuns(t *testing.T) {
 	a.file = broken
 	require.Error(t, a.keep(message(3)), "the disk takes no more")
 	a.file = writable
-	var told bytes.Buffer
-	require.NoError(t, a.close(system{Process: Process{Stderr: &told}}, config{}))
+	var status bytes.Buffer
+	require.NoError(t, a.close(system{Process: Process{Stderr: &status}}, config{}))
 	require.Equal(t, 1, a.kept, "what could not be kept is not counted")
-	require.Contains(t, told.String(), name)
+	require.Contains(t, status.String(), name)
 	require.NoError(t, b.keep(message(4)))
-	require.NoError(t, b.close(system{Process: Process{Stderr: &told}}, config{}))
+	require.NoError(t, b.close(system{Process: Process{Stderr: &status}}, config{}))
 	require.Equal(t, 2, b.kept)
 	text, err := os.ReadFile(name)
 	require.NoError(t, err)
@@ -106,11 +106,11 @@ func TestArchiveFile_RemovesPartialLine(t *testing.T) {
 	one, other := archive{name: name, file: open()}, open()
 	write(other, "a\n")
 	write(one.file, "half")
-	require.NoError(t, one.takeBack(4))
+	require.NoError(t, one.truncatePartial(4))
 	holds("a\n")
 	write(one.file, "half")
 	write(other, "b\n")
-	require.NoError(t, one.takeBack(4))
+	require.NoError(t, one.truncatePartial(4))
 	holds("a\nhalfb\n")
 }
 

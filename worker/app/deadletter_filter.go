@@ -14,41 +14,41 @@ import (
 
 // bindFilter adds the flags that select dead letters.
 func bindFilter(flags *pflag.FlagSet, s *deadletter.Filter) {
-	add := func(name string, k kind, meaning string) { flags.Var(given(k), name, meaning) }
-	add("verdict", listOf("verdicts", &s.Kinds, among(deadletter.Kinds()...)),
-		"only these verdicts: "+joined(deadletter.Kinds(), ", "))
-	add("reason", several(&s.Reasons),
+	add := func(name string, k flagValue, meaning string) { flags.Var(nonEmpty(k), name, meaning) }
+	add("verdict", listValue("verdicts", &s.Kinds, enumParser(deadletter.Kinds()...)),
+		"only these verdicts: "+joinStrings(deadletter.Kinds(), ", "))
+	add("reason", repeatedValue(&s.Reasons),
 		"only this dead-letter reason, such as MaxDeliveryCountExceeded or (none); may be repeated")
-	add("message-id", several(&s.MessageIDs), "only those with this MessageId; may be repeated")
-	add("text", text(&s.Text), "only those with this text in an ID, a property or the body, ignoring case")
-	add("before", parsed("time", &s.Before, earliest(&s.Before, timestamp)),
+	add("message-id", repeatedValue(&s.MessageIDs), "only those with this MessageId; may be repeated")
+	add("text", stringValue(&s.Text), "only those with this text in an ID, a property or the body, ignoring case")
+	add("before", newValue("time", &s.Before, earliest(&s.Before, parseTimestamp)),
 		"only those enqueued before this time, such as 2026-03-01T12:00:00Z")
-	add("older-than", parsed("duration", &s.Before, earliest(&s.Before, ago)),
+	add("older-than", newValue("duration", &s.Before, earliest(&s.Before, parseAgo)),
 		"only those older than this, such as 24h or P7D")
-	add("since", parsed("duration", &s.After, ago), "only those enqueued within this time, such as 2h")
-	add("from-sequence", parsed("int", &s.FirstSequence, sequence), "lowest sequence number")
-	add("to-sequence", parsed("int", &s.LastSequence, sequence), "highest sequence number")
+	add("since", newValue("duration", &s.After, parseAgo), "only those enqueued within this time, such as 2h")
+	add("from-sequence", newValue("int", &s.FirstSequence, parseSequence), "lowest sequence number")
+	add("to-sequence", newValue("int", &s.LastSequence, parseSequence), "highest sequence number")
 }
 
-// given rejects an empty value, so an unset shell variable cannot select everything.
-func given(k kind) kind {
+// nonEmpty rejects an empty value, so an unset shell variable cannot select everything.
+func nonEmpty(k flagValue) flagValue {
 	set := k.set
 	k.set = func(text string) error {
 		if text == "" {
-			return errors.New("it is empty. Give a value, or leave it out to select all")
+			return errors.New("the value is empty. Set one, or omit the flag to select all")
 		}
 		return set(text)
 	}
 	return k
 }
 
-// several is a repeatable string flag whose values may contain commas.
-func several(field *[]string) kind {
-	return parsed("string", field, func(v string) ([]string, error) { return append(*field, v), nil })
+// repeatedValue is a repeatable string flag whose values may contain commas.
+func repeatedValue(field *[]string) flagValue {
+	return newValue("string", field, func(v string) ([]string, error) { return append(*field, v), nil })
 }
 
-// ago parses a duration and subtracts it from the current time.
-func ago(v string) (time.Time, error) {
+// parseAgo parses a duration and subtracts it from the current time.
+func parseAgo(v string) (time.Time, error) {
 	d, err := messagejson.ParseDuration(v)
 	if err == nil && d < 0 {
 		err = fmt.Errorf("%q is in the future. Use a positive duration, such as 2h", v)
@@ -56,7 +56,7 @@ func ago(v string) (time.Time, error) {
 	return time.Now().Add(-d), err
 }
 
-func timestamp(v string) (time.Time, error) {
+func parseTimestamp(v string) (time.Time, error) {
 	for _, layout := range []string{
 		time.RFC3339, "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 UTC", time.DateOnly,
 	} {
@@ -78,7 +78,7 @@ func earliest(bound *time.Time, parse func(string) (time.Time, error)) func(stri
 	}
 }
 
-func sequence(v string) (int64, error) {
+func parseSequence(v string) (int64, error) {
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil || n < 1 {
 		return 0, fmt.Errorf("%q is not a sequence number; list shows them", v)
@@ -86,11 +86,11 @@ func sequence(v string) (int64, error) {
 	return n, nil
 }
 
-// sequences parses sequence number arguments. It returns nil if there are none.
-func sequences(args []string) (map[int64]bool, error) {
+// parseSequences parses sequence number arguments. It returns nil if there are none.
+func parseSequences(args []string) (map[int64]bool, error) {
 	var numbers map[int64]bool
 	for _, text := range args {
-		n, err := sequence(text)
+		n, err := parseSequence(text)
 		if err != nil {
 			return nil, withCode(exitUsage, err)
 		}

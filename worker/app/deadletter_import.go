@@ -23,7 +23,7 @@ By default the handler runs on each message, and duplicates are recognised. If a
 its original dead letter is then archived and removed. With --as resubmit, the messages are sent to
 the queue and no dead letter is removed.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			t.dry = !execute
+			t.dryRun = !execute
 			t.messages, err = readLines(sys, args[0], func(text []byte) (*deadletter.DeadLetter, error) {
 				l, err := deadletter.ImportLine(text)
 				if err == nil && newKey {
@@ -46,13 +46,13 @@ the queue and no dead letter is removed.`,
 		},
 	}
 
-	bindWho(c.Flags(), &t.Command)
+	bindAuditFlags(c.Flags(), &t.Command)
 	bindChoice(c.Flags(), &t.Command.Choice)
 	bindTTL(c.Flags(), &t.Command.Choice)
 	t.bindRate(c.Flags())
 	c.Flags().BoolVar(&keepOriginals, "keep-originals", false, "keep the dead letters that edited messages replace")
 	c.Flags().
-		Var(oneOf(&t.Command.Action, deadletter.Reprocess, deadletter.Resubmit), "as", "how to import the messages")
+		Var(enumValue(&t.Command.Action, deadletter.Reprocess, deadletter.Resubmit), "as", "how to import the messages")
 	c.Flags().
 		BoolVar(&newKey, "new-key", false, "accept changed keys; each creates new documents beside any stored ones")
 	c.Flags().BoolVar(&execute, "execute", false, "apply the messages; the default is a dry run")

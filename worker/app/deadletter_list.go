@@ -29,7 +29,7 @@ Each verdict is computed from the message, the store and the queue's settings. T
 the store could not be read for some messages.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if by != "" && output == "csv" {
-				return wrongUse("--group supports table and JSON output, not CSV")
+				return usageErrorf("--group supports table and JSON output, not CSV")
 			}
 
 			return withReview(c, sys, func(ctx context.Context, r *review) error {
@@ -56,9 +56,9 @@ the store could not be read for some messages.`,
 
 	bindFilter(c.Flags(), &f)
 	outputFlag(c, &output, "table", "json", "csv")
-	c.Flags().Var(oneOf(&by, deadletter.ByVerdict, deadletter.ByReason, deadletter.ByAge), "group",
+	c.Flags().Var(enumValue(&by, deadletter.ByVerdict, deadletter.ByReason, deadletter.ByAge), "group",
 		"print counts by this attribute")
-	c.Flags().Var(whole(&limit, 0, most), "limit", "maximum number to list; 0 means no limit")
+	c.Flags().Var(intValue(&limit, 0, maxIntSetting), "limit", "maximum number to list; 0 means no limit")
 	return c
 }
 
@@ -70,10 +70,10 @@ type lister struct {
 	now    time.Time
 	groups *deadletter.Groups
 	out    io.Writer
-	// undecided counts the listed messages for which the store failed. Unanswered is the first
-	// cause.
+	// undecided counts the listed messages for which the store failed, and firstFailure is the
+	// first cause.
 	listed, undecided int
-	unanswered        string
+	firstFailure      string
 }
 
 // each calls visit for every message up to the limit.
@@ -86,7 +86,7 @@ func (l *lister) each(ctx context.Context, visit func(deadletter.Item) error) er
 		l.groups.Add(item.Digest())
 		l.listed++
 		if item.Verdict.Kind == deadletter.Undecided {
-			l.unanswered = cmp.Or(l.unanswered, item.Verdict.Detail)
+			l.firstFailure = cmp.Or(l.firstFailure, item.Verdict.Detail)
 			if item.Verdict.Reason != reason.StoredRecordUnknown {
 				l.undecided++
 			}
@@ -124,8 +124,8 @@ func (l *lister) table(ctx context.Context) error {
 		for _, n := range deadletter.Notices(m, l.Settings(), l.now) {
 			notes = append(notes, n.Kind)
 		}
-		line(m.Sequence, item.Verdict.Kind, cell(m.Reason(), 26), age(m.EnqueuedAt, l.now), cell(id, 38),
-			cell(m.Subject(), 20), joined(notes, ", "))
+		line(m.Sequence, item.Verdict.Kind, cell(m.Reason(), 26), compactAge(m.EnqueuedAt, l.now), cell(id, 38),
+			cell(m.Subject(), 20), joinStrings(notes, ", "))
 		return nil
 	})
 	if err != nil {
@@ -135,8 +135,9 @@ func (l *lister) table(ctx context.Context) error {
 	return l.total(ctx)
 }
 
-// noneOf describes an empty result, distinguishing an empty queue from a filter without matches.
-func (r *review) noneOf(ctx context.Context) (string, error) {
+// emptyResultText describes an empty result, distinguishing an empty queue from a filter without
+// matches.
+func (r *review) emptyResultText(ctx context.Context) (string, error) {
 	total := 0
 	for _, err := range r.Messages(ctx, 1, 0) {
 		if err != nil {
@@ -162,7 +163,7 @@ func (r *review) noneOf(ctx context.Context) (string, error) {
 // total prints a summary such as "5 dead letters: 3 never-applied, 2 conflict".
 func (l *lister) total(ctx context.Context) error {
 	if l.listed == 0 {
-		text, err := l.noneOf(ctx)
+		text, err := l.emptyResultText(ctx)
 		if err == nil {
 			_, err = fmt.Fprintln(l.out, text)
 		}
@@ -181,8 +182,8 @@ func (l *lister) total(ctx context.Context) error {
 	if l.listed == l.limit {
 		text = "the first " + text
 	}
-	if l.unanswered != "" {
-		text += "\nundecided because: " + deadletter.Visible(l.unanswered)
+	if l.firstFailure != "" {
+		text += "\nundecided because: " + deadletter.Visible(l.firstFailure)
 	}
 
 	_, err := fmt.Fprintln(l.out, text)
@@ -238,10 +239,10 @@ func (l *lister) grouped(ctx context.Context, by deadletter.Grouping, output str
 
 	rows := [][]any{{"COUNT", "OLDEST", "FIRST", "GROUP"}}
 	for _, g := range groups {
-		rows = append(rows, []any{g.Count, age(g.Oldest, l.now), g.First, deadletter.Visible(g.Name)})
+		rows = append(rows, []any{g.Count, compactAge(g.Oldest, l.now), g.First, deadletter.Visible(g.Name)})
 	}
 
-	return table(l.out, rows)
+	return writeTable(l.out, rows)
 }
 
 // count fills the groups, reading the store only if verdicts are needed.

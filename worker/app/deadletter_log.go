@@ -31,12 +31,12 @@ unknown).`,
 		},
 	}
 
-	c.Flags().Var(parsed("duration", &q.From, ago), "since", "how far back to search, such as 24h or P30D")
+	c.Flags().Var(newValue("duration", &q.From, parseAgo), "since", "how far back to search, such as 24h or P30D")
 	c.Flags().Lookup("since").DefValue = "P7D"
-	c.Flags().Var(given(text(&q.MessageID)), "message-id", "only for this MessageId")
-	c.Flags().Var(given(text(&q.Plan)), "plan", "only for this plan ID")
-	c.Flags().Var(parsed("int", &q.Sequence, sequence), "sequence", "only for this sequence number")
-	c.Flags().Var(whole(&q.Most, 0, most), "limit", "maximum number of entries; 0 means no limit")
+	c.Flags().Var(nonEmpty(stringValue(&q.MessageID)), "message-id", "only for this MessageId")
+	c.Flags().Var(nonEmpty(stringValue(&q.Plan)), "plan", "only for this plan ID")
+	c.Flags().Var(newValue("int", &q.Sequence, parseSequence), "sequence", "only for this sequence number")
+	c.Flags().Var(intValue(&q.Most, 0, maxIntSetting), "limit", "maximum number of entries; 0 means no limit")
 	outputFlag(c, &output, "table", "json")
 	return c
 }
@@ -67,7 +67,7 @@ func writeLog(ctx context.Context, out io.Writer, journal deadletter.Journal, q 
 		rows = append(
 			rows,
 			[]any{
-				when(e.At),
+				formatTime(e.At),
 				e.Sequence,
 				e.Done(),
 				e.State,
@@ -79,7 +79,7 @@ func writeLog(ctx context.Context, out io.Writer, journal deadletter.Journal, q 
 		)
 	}
 
-	err := table(out, rows)
+	err := writeTable(out, rows)
 	if len(entries) == q.Most {
 		fmt.Fprintf(out, "these are the newest %d; --limit 0 shows all\n", q.Most)
 	}

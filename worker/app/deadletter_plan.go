@@ -52,9 +52,9 @@ plan lists sequence numbers, so later arrivals are not affected.`,
 	bindChoice(c.Flags(), &p.Choice)
 	bindTTL(c.Flags(), &p.Choice)
 	c.Flags().
-		Var(oneOf(&p.Action, deadletter.Reprocess, deadletter.Resubmit, deadletter.Discard), "action",
+		Var(enumValue(&p.Action, deadletter.Reprocess, deadletter.Resubmit, deadletter.Discard), "action",
 			"action for all selected messages (default: by verdict)")
-	c.Flags().Var(whole(&p.Most, 0, most), "max", "maximum number of steps; 0 means no limit")
+	c.Flags().Var(intValue(&p.Most, 0, maxIntSetting), "max", "maximum number of steps; 0 means no limit")
 	c.Flags().StringVar(&file, "file", "", "write to this file, which must not exist, instead of standard output")
 	c.Flags().StringVar(&h.CreatedBy, "actor", "", "name to record in the plan (default: the current user)")
 	return c
@@ -85,7 +85,7 @@ func (r *review) describePlan(
 	file string,
 ) error {
 	if s.Seen == 0 {
-		text, err := r.noneOf(ctx)
+		text, err := r.emptyResultText(ctx)
 		if err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (r *review) describePlan(
 		rows = append(rows, []any{n.Count, n.Verdict, would, deadletter.Visible(n.Reason)})
 	}
 
-	if err := table(out, rows); err != nil {
+	if err := writeTable(out, rows); err != nil {
 		return err
 	}
 
@@ -149,25 +149,25 @@ and releases the rest. Apply the same plan again to resume: earlier failures do 
 			defer in.Close()
 			plan, err := deadletter.ReadPlan(in)
 			if err != nil {
-				return wrongUse("%s is %w", args[0], err)
+				return usageErrorf("%s is %w", args[0], err)
 			}
 			plan.UnknownProgram = plan.UnknownProgram || unknownProgram
-			t.plan, t.dry = &plan, !execute
+			t.plan, t.dryRun = &plan, !execute
 			return t.execute(c, sys)
 		},
 	}
 
-	bindWho(c.Flags(), &t.Command)
+	bindAuditFlags(c.Flags(), &t.Command)
 	t.bindLocks(c.Flags())
 	t.archive.bind(c.Flags())
 	c.Flags().BoolVar(&unknownProgram, "accept-unknown-program", false,
 		"treat dead letters that name no program as this program's")
 	t.bindRate(c.Flags())
 	c.Flags().
-		Var(listOf("sizes", &t.Pace.Canary, wholeNumber(1, 10_000)), "canary",
+		Var(listValue("sizes", &t.Pace.Canary, intParser(1, 10_000)), "canary",
 			"successive batch sizes, reset after a failure (default 1,5,20,100)")
 	c.Flags().
-		Var(whole(&t.Pace.MaxFailures, 0, most), "max-failures", "stop after this many new failures")
+		Var(intValue(&t.Pace.MaxFailures, 0, maxIntSetting), "max-failures", "stop after this many new failures")
 	c.Flags().BoolVar(&execute, "execute", false, "apply the plan; the default is a dry run")
 	c.Flags().
 		BoolVarP(&t.verbose, "verbose", "v", false, "also print successful messages")
@@ -175,10 +175,10 @@ and releases the rest. Apply the same plan again to resume: earlier failures do 
 }
 
 func (t *task) bindRate(flags *pflag.FlagSet) {
-	flags.Var(parsed("rate", &t.Pace.Rate, perSecond), "rate", "maximum messages per second; 0 means no limit")
+	flags.Var(newValue("rate", &t.Pace.Rate, parseActionRate), "rate", "maximum messages per second; 0 means no limit")
 }
 
-func perSecond(v string) (float64, error) {
+func parseActionRate(v string) (float64, error) {
 	rate, err := strconv.ParseFloat(strings.TrimSuffix(v, "/s"), 64)
 	// The negated range also rejects NaN.
 	if err != nil || rate != 0 && !(rate >= 0.001 && rate <= 10_000) {

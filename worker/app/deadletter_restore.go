@@ -27,7 +27,7 @@ duplicate. With --as resubmit, the message is sent to the queue, and returns to 
 queue if it fails again. To correct a message first, use export --archived and import.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			numbers, err := sequences(args)
+			numbers, err := parseSequences(args)
 			if err != nil {
 				return err
 			}
@@ -45,7 +45,7 @@ queue if it fails again. To correct a message first, use export --archived and i
 
 	t.bindAction(c.Flags())
 	bindTTL(c.Flags(), &t.Command.Choice)
-	c.Flags().Var(oneOf(&t.Command.Action, deadletter.Reprocess, deadletter.Resubmit), "as", "how to restore")
+	c.Flags().Var(enumValue(&t.Command.Action, deadletter.Reprocess, deadletter.Resubmit), "as", "how to restore")
 
 	return c
 }

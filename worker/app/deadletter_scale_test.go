@@ -62,14 +62,14 @@ func TestDeadletterList_TenThousand(t *testing.T) {
 
 	const n = 10_000
 	_, settings := buried(t, n)
-	begun := time.Now()
+	started := time.Now()
 	code, stdout, stderr := execute(t, environOf(settings), "", "deadletter", "list", "--group", "verdict", "-o", "json")
 	require.Equal(t, exitOK, code, stderr)
 	var groups []deadletter.Group
 	require.NoError(t, json.Unmarshal([]byte(stdout), &groups))
 	require.Len(t, groups, 1)
 	require.Equal(t, n, groups[0].Count)
-	t.Logf("%d dead letters with their verdicts in %s", n, time.Since(begun).Round(time.Millisecond))
+	t.Logf("%d dead letters with their verdicts in %s", n, time.Since(started).Round(time.Millisecond))
 }
 
 // SCALE overrides the 2,000 messages. SCALE=100000 takes minutes and several gigabytes for the
@@ -88,14 +88,14 @@ func TestDeadletterApply_LargePlan(t *testing.T) {
 
 	env, settings := buried(t, n)
 	plan := filepath.Join(t.TempDir(), "plan.jsonl")
-	begun := time.Now()
+	started := time.Now()
 	code, _, stderr := execute(t, environOf(settings), "", "deadletter", "plan", "--file", plan)
 	require.Equal(t, exitOK, code, stderr)
-	t.Logf("planned %d in %s", n, time.Since(begun).Round(time.Millisecond))
-	begun = time.Now()
+	t.Logf("planned %d in %s", n, time.Since(started).Round(time.Millisecond))
+	started = time.Now()
 	code, stdout, stderr := execute(t, environOf(settings), "", "deadletter", "apply", plan, "--execute", "--reason", "scale", "--rate", "0", "--canary", "1,5,20,100,1000", "--concurrency", "64")
 	require.Equal(t, exitOK, code, stderr)
-	t.Logf("applied %d in %s\n%s", n, time.Since(begun).Round(time.Millisecond), stdout)
+	t.Logf("applied %d in %s\n%s", n, time.Since(started).Round(time.Millisecond), stdout)
 	require.Zero(t, dead(t, env))
 	require.Len(t, env.Account.Documents(env.Database, env.Container), 4*n,
 		"an order, an archive and two journal entries for each")

@@ -76,7 +76,7 @@ app role ` + page.ReaderRole + ` or ` + page.OperatorRole + `. Behind another au
 	flags := c.Flags()
 	flags.StringVar(&f.address, "address", "127.0.0.1:8090", "address to listen on")
 	flags.BoolVar(&f.Write, "write", false, "allow actions")
-	flags.Var(oneOf(&f.auth, authContainerApps), "auth", "use the platform's Entra ID sign-in, with roles")
+	flags.Var(enumValue(&f.auth, authContainerApps), "auth", "use the platform's Entra ID sign-in, with roles")
 	flags.StringVar(&f.publicURL, "public-url", "", "URL at which users reach the UI; required with --auth")
 	flags.BoolVar(&f.behindProxy, "behind-proxy", false, "trust "+page.NameHeader+" and reject requests without it")
 	flags.StringSliceVar(&f.Hosts, "host", nil,
@@ -93,25 +93,25 @@ func (f *serveFlags) configureAccess(sys system) error {
 
 	switch {
 	case err != nil:
-		return wrongUse("--address %q is not an address such as 127.0.0.1:8090", f.address)
+		return usageErrorf("--address %q is not an address such as 127.0.0.1:8090", f.address)
 	case !cosmosstore.Loopback(host) && !proxied:
-		return wrongUse("--address %s is reachable from other machines without sign-in. "+
+		return usageErrorf("--address %s is reachable from other machines without sign-in. "+
 			"Listen on 127.0.0.1, or use --auth or --behind-proxy", f.address)
 	case proxied && f.Actor != "":
-		return wrongUse("--actor cannot be used with sign-in: the signed-in user is recorded")
+		return usageErrorf("--actor cannot be used with sign-in: the signed-in user is recorded")
 	case (f.auth == "") != (f.publicURL == ""):
-		return wrongUse("--auth and --public-url must be used together")
+		return usageErrorf("--auth and --public-url must be used together")
 
 	case f.auth != "":
 		u, err := url.Parse(f.publicURL)
 		if err != nil || !isOrigin(u) {
-			return wrongUse("--public-url %q must be an HTTPS origin, such as https://review.example.org", f.publicURL)
+			return usageErrorf("--public-url %q must be an HTTPS origin, such as https://review.example.org", f.publicURL)
 		}
 		f.Hosts = append(f.Hosts, strings.TrimSuffix(u.Host, ":443"))
 		f.Authenticate = page.ContainerApps(u)
 
 	case f.behindProxy && len(f.Hosts) == 0:
-		return wrongUse("--behind-proxy needs --host, the name at which users reach the UI")
+		return usageErrorf("--behind-proxy needs --host, the name at which users reach the UI")
 	case f.behindProxy:
 		f.Authenticate = page.TrustedProxy
 	default:
@@ -170,9 +170,9 @@ func serveUI(ctx context.Context, out io.Writer, address string, o page.Options)
 	// Messages in flight finish, and their locks are released.
 	ui.Close()
 
-	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	_ = server.Shutdown(stopping)
+	_ = server.Shutdown(shutdownCtx)
 
 	return err
 }

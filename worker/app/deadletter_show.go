@@ -32,7 +32,7 @@ func newDeadletterShow(sys system) *cobra.Command {
 					return err
 				}
 				if output == "json" {
-					return writeJSON(sys.Stdout, r.describeWhole(item, others))
+					return writeJSON(sys.Stdout, r.describeFull(item, others))
 				}
 				return r.show(sys.Stdout, item, others, limit)
 			})
@@ -40,13 +40,13 @@ func newDeadletterShow(sys system) *cobra.Command {
 	}
 
 	outputFlag(c, &output, "table", "json")
-	c.Flags().Var(whole(&limit, 0, most), "body", "maximum number of body bytes to show")
+	c.Flags().Var(intValue(&limit, 0, maxIntSetting), "body", "maximum number of body bytes to show")
 	return c
 }
 
-// withMessage finds the one dead letter that args name and hands it to f.
+// withMessage calls f with the dead letter that args select.
 func withMessage(c *cobra.Command, sys system, args []string, f func(*review, deadletter.Item) error) error {
-	n, err := sequence(args[0])
+	n, err := parseSequence(args[0])
 	if err != nil {
 		return withCode(exitUsage, err)
 	}
@@ -63,13 +63,13 @@ func withMessage(c *cobra.Command, sys system, args []string, f func(*review, de
 func (r *review) find(ctx context.Context, sequence int64) (deadletter.Item, error) {
 	item, err := r.Find(ctx, sequence)
 	if errors.Is(err, deadletter.ErrAbsent) {
-		err = r.absent(sequence)
+		err = r.notFoundError(sequence)
 	}
 	return item, err
 }
 
-// absent is the error for a message that is not there.
-func (r *review) absent(sequence int64) error {
+// notFoundError returns the error for a missing dead letter.
+func (r *review) notFoundError(sequence int64) error {
 	return withCode(
 		exitAbsent,
 		fmt.Errorf("there is no dead letter %d in %s. To see whether it was removed:  %s",
@@ -77,7 +77,7 @@ func (r *review) absent(sequence int64) error {
 	)
 }
 
-func (r *review) describeWhole(item deadletter.Item, others []int64) messageJSON {
+func (r *review) describeFull(item deadletter.Item, others []int64) messageJSON {
 	out := r.describe(item)
 	out.Differences = item.Changes()
 	out.Stored, out.Properties = item.Stored, map[string]string{}
@@ -106,11 +106,11 @@ func (r *review) describeWhole(item deadletter.Item, others []int64) messageJSON
 
 // show prints a dead letter as text, escaping all message content.
 func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit int) error {
-	m := r.describeWhole(item, others)
+	m := r.describeFull(item, others)
 
 	var b strings.Builder
 	fmt.Fprintf(&b, "Dead letter %d of %s: %s\n\n", m.Sequence, r.config.queue, m.Verdict)
-	facts(&b, [][2]string{{"cause", m.Reason}, {"description", m.Description}})
+	writeFields(&b, [][2]string{{"cause", m.Reason}, {"description", m.Description}})
 	fmt.Fprintf(&b, "\n%s\n", deadletter.Visible(m.Meaning))
 	for _, n := range m.Notices {
 		fmt.Fprintf(&b, "Note: %s\n", deadletter.Visible(n))
@@ -134,7 +134,7 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 
 	fmt.Fprintln(&b)
 	program, version := item.DeadLetter.Program()
-	facts(&b, append(rows, [][2]string{
+	writeFields(&b, append(rows, [][2]string{
 		{"program", cmp.Or(strings.TrimSpace(program+" "+version), "not recorded")},
 		{"failed deliveries", fmt.Sprint(m.Deliveries)},
 		{"size", fmt.Sprintf("%d bytes", m.Bytes)},
@@ -166,7 +166,7 @@ func enqueuedText(at time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("%s (%s ago)", when(at), age(at, time.Now()))
+	return fmt.Sprintf("%s (%s ago)", formatTime(at), compactAge(at, time.Now()))
 }
 
 func writeChanges(out io.Writer, changes []deadletter.Change) {

@@ -28,15 +28,15 @@ type task struct {
 	prepare func(context.Context, *review) error
 	// resolveOriginals removes the dead letters that imported messages replace.
 	resolveOriginals bool
-	// dry selects a dry run.
-	dry bool
+	// dryRun selects a dry run.
+	dryRun bool
 	// verbose also prints successful messages.
 	verbose bool
 }
 
 // execute runs the task. It returns an error unless every message succeeded.
 func (t *task) execute(c *cobra.Command, sys system) error {
-	if err := sign(sys, &t.Command, !t.dry); err != nil {
+	if err := setActor(sys, &t.Command, !t.dryRun); err != nil {
 		return err
 	}
 
@@ -53,7 +53,7 @@ func (t *task) execute(c *cobra.Command, sys system) error {
 				return err
 			}
 		}
-		if !t.dry {
+		if !t.dryRun {
 			if err := r.config.confirmUnverified(sys, onTerminal(sys.Stdin)); err != nil {
 				return err
 			}
@@ -118,9 +118,9 @@ func (t *task) run(
 
 	var s deadletter.Summary
 	switch {
-	case t.dry && t.messages != nil:
+	case t.dryRun && t.messages != nil:
 		err = r.DryRunImport(ctx, t.Command, t.messages, t.Outcome)
-	case t.dry:
+	case t.dryRun:
 		err = r.DryRun(ctx, t.Application, t.Outcome)
 	case t.messages != nil:
 		s, err = r.Import(ctx, t.Application, t.messages)
@@ -149,7 +149,7 @@ func (t *task) conclude(sys system, r *review, counts map[deadletter.Result]int,
 	fromFile := t.messages != nil && t.Command.Origin != deadletter.FromArchive
 
 	switch {
-	case t.dry:
+	case t.dryRun:
 		how := ""
 		if done > 0 && (t.plan != nil || fromFile) {
 			how = " To proceed, add --execute and --reason."
@@ -168,10 +168,10 @@ func (t *task) conclude(sys system, r *review, counts map[deadletter.Result]int,
 			stopped)
 	case stopped != "":
 		return fmt.Errorf("not finished: %s. Run the command again to resume", stopped)
-	case done == all, t.dry && t.plan != nil:
+	case done == all, t.dryRun && t.plan != nil:
 		return nil
 	case all == 1 && counts[deadletter.Absent] == 1:
-		return r.absent(t.Steps[0].Sequence)
+		return r.notFoundError(t.Steps[0].Sequence)
 	case t.plan != nil:
 		return fmt.Errorf(
 			"%d of %d not done. Apply the same plan again to retry failures. For skipped, refused or rejected "+
@@ -224,7 +224,7 @@ func writeCounts(out io.Writer, counts map[deadletter.Result]int, steps int) err
 		rows = append(rows, []any{steps, "not started"})
 	}
 
-	return table(out, rows)
+	return writeTable(out, rows)
 }
 
 // meter prints progress: in place on a terminal, and as occasional lines otherwise. It is safe for

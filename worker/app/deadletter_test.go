@@ -281,7 +281,7 @@ func TestDeadletterApply_DryRunThenExecute(t *testing.T) {
 	require.Contains(t, stderr, "2 of 4 dead letters are in the plan. Nothing was done.")
 	code, _, stderr = d.run("plan", "--file", plan)
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, stderr, "exists already")
+	require.Contains(t, stderr, "already exists")
 	require.Contains(t, d.ok("apply", plan), "Dry run")
 	code, _, stderr = d.run("apply", plan, "--execute")
 	require.Equal(t, exitUsage, code)

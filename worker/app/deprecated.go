@@ -38,10 +38,10 @@ func applyRenamedVariables(values map[string]string) {
 	}
 }
 
-// inboxRecordKind parses WORKER_INBOX_RECORD. A deployment that sets it may have written markers,
+// inboxRecordValue parses WORKER_INBOX_RECORD. A deployment that sets it may have written markers,
 // so it is also the default of WORKER_READ_MARKERS, which comes later in the settings table.
-func (c *config) inboxRecordKind() kind {
-	k := yesNo(&c.store.InboxRecords)
+func (c *config) inboxRecordValue() flagValue {
+	k := boolValue(&c.store.InboxRecords)
 	parse := k.set
 	k.set = func(text string) error {
 		err := parse(text)
@@ -53,7 +53,7 @@ func (c *config) inboxRecordKind() kind {
 
 // addDeprecated adds the former flags and commands to root.
 func addDeprecated(root *cobra.Command) {
-	key := group("key", "Convert between message keys and document ids (deprecated: use get)")
+	key := newCommandGroup("key", "Convert between message keys and document ids (deprecated: use get)")
 	key.Hidden = true
 	key.AddCommand(newKeyEncode(), newKeyDecode())
 	root.AddCommand(key)
@@ -72,10 +72,10 @@ func newKeyEncode() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			k.Value = canonicalKeyValue(k.Kind, args[0])
 			if err := errors.Join(k.Validate(), admission.Config{Consumer: k.Consumer}.Validate()); err != nil {
-				return wrongUse("invalid key: %w", err)
+				return usageErrorf("invalid key: %w", err)
 			}
 			if size := len(k.Value) + len(k.Source); size > admission.MaxKeyBytes {
-				return wrongUse("invalid key: it has %d bytes; the limit is %d", size, admission.MaxKeyBytes)
+				return usageErrorf("invalid key: it has %d bytes; the limit is %d", size, admission.MaxKeyBytes)
 			}
 
 			_, err := fmt.Fprintln(c.OutOrStdout(), k.DocumentID())
@@ -84,7 +84,7 @@ func newKeyEncode() *cobra.Command {
 	}
 
 	c.Flags().StringVar(&k.Consumer, "consumer", "", "consumer name, if the worker has one")
-	c.Flags().Var(oneOf(&k.Kind, identity.Kinds()...), "kind", "type of the key")
+	c.Flags().Var(enumValue(&k.Kind, identity.Kinds()...), "kind", "type of the key")
 	c.Flags().StringVar(&k.Source, "source", "", "event source, for a cloudevent")
 	return c
 }

@@ -20,7 +20,7 @@ func TestMarkers_AreReadOnlyWhereTheyMayExist(t *testing.T) {
 	} {
 		c, err := settle(t, withEmulator(strings.Fields(settings)...))
 		require.NoError(t, err)
-		require.Equal(t, want, c.storeOptions(quiet()).ReadMarkers, settings)
+		require.Equal(t, want, c.storeOptions(noopTelemetry()).ReadMarkers, settings)
 	}
 }
 

@@ -32,7 +32,7 @@ func settingsTable() string {
 		if s.fallback != "" {
 			fallback = "`" + s.fallback + "`"
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", s.env, flag, fallback, s.meaning)
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", s.env, flag, fallback, s.help)
 	}
 
 	return b.String()

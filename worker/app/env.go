@@ -17,10 +17,11 @@ import (
 // stopTimeout bounds all of a source's [Env.OnStop] functions together.
 const stopTimeout = 5 * time.Second
 
-// Env is what [Program.Setup] can use and extend. Its fields stay valid until the command ends. Call
-// its methods only during Setup.
+// Env is what [Program.Setup] can use and extend. Its fields stay valid until the command ends.
+// Call its methods only during Setup.
 type Env struct {
-	// Logger has the configured level and format. Outside the run command it writes to standard error.
+	// Logger has the configured level and format. Outside the run command it writes to standard
+	// error.
 	Logger *slog.Logger
 	// Credential is the one that the worker uses. It is nil if both services use keys and
 	// [Program.Credential] is not set.

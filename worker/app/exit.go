@@ -30,7 +30,7 @@ func withCode(code int, err error) error {
 	return &exitError{code: code, err: err}
 }
 
-// wrongUse returns a usage error.
-func wrongUse(format string, args ...any) error {
+// usageErrorf returns a usage error.
+func usageErrorf(format string, args ...any) error {
 	return withCode(exitUsage, fmt.Errorf(format, args...))
 }

@@ -103,7 +103,7 @@ func serveHealth(address string, h http.Handler, log *slog.Logger) (func(), erro
 
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return nil, fmt.Errorf("health cannot listen on %s: %w. Set WORKER_HEALTH_ADDRESS to a free address, or to off",
+		return nil, fmt.Errorf("cannot serve health endpoints on %s: %w. Set WORKER_HEALTH_ADDRESS to a free address, or to off",
 			address, err)
 	}
 
@@ -112,7 +112,7 @@ func serveHealth(address string, h http.Handler, log *slog.Logger) (func(), erro
 	server := healthServer(h)
 	go func() {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			log.LogAttrs(context.Background(), slog.LevelError, "health server ended",
+			log.LogAttrs(context.Background(), slog.LevelError, "health server failed",
 				slog.String("error", err.Error()))
 		}
 	}()

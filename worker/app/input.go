@@ -59,10 +59,10 @@ func readLines[T any](sys system, name string, decode func([]byte) (T, error)) (
 	}
 
 	if len(faults) == 0 && len(values) == 0 {
-		faults = append(faults, fmt.Errorf("there is no message in %s", name))
+		faults = append(faults, fmt.Errorf("%s contains no messages", name))
 	}
 	if len(faults) > 0 {
-		return nil, fmt.Errorf("nothing was done. The first faults are:\n%w", errors.Join(indent(faults)...))
+		return nil, fmt.Errorf("nothing was done. The first errors are:\n%w", errors.Join(indent(faults)...))
 	}
 
 	return values, nil

@@ -48,7 +48,7 @@ func (h logFilter) Enabled(ctx context.Context, level slog.Level) bool {
 // Handle implements [slog.Handler].
 func (h logFilter) Handle(ctx context.Context, r slog.Record) error {
 	if h.hide {
-		r = hidden(r)
+		r = hashDetail(r)
 	}
 	return h.Handler.Handle(ctx, r)
 }
@@ -64,9 +64,9 @@ func (h logFilter) WithGroup(name string) slog.Handler {
 	return h
 }
 
-// hidden hashes the detail of a record about a message. Other details are instructions for the
+// hashDetail hashes the detail of a record about a message. Other details are instructions for the
 // operator and are kept.
-func hidden(r slog.Record) slog.Record {
+func hashDetail(r slog.Record) slog.Record {
 	message, clean := false, slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	r.Attrs(func(a slog.Attr) bool {
 		message = message || a.Key == "sequence_number" || a.Key == "message_id"

@@ -84,12 +84,12 @@ func (s *summary) Observe(e worker.Event) {
 			append(of, slog.String("document_id", e.DocumentID))...)
 	case worker.EventRetried:
 		if e.Cause == worker.CauseStateMoved {
-			return // another message was faster, which is no fault
+			return // an expected conflict with a concurrent message
 		}
 		s.log.LogAttrs(
 			context.Background(),
 			slog.LevelInfo,
-			"message is tried again",
+			"retrying message",
 			append(of, slog.Any("error", e.Err))...)
 	}
 }
@@ -164,8 +164,8 @@ func assignedText(n int) string {
 // keyIsMessageID reports whether the key source is the MessageId.
 func (c config) keyIsMessageID() bool { return c.worker.Admission.KeySource == admission.KeySource{} }
 
-// assigned counts the ids that look assigned by the broker.
-func assigned(messages []*azservicebus.ReceivedMessage) (n int) {
+// countAssigned counts the ids that look assigned by the broker.
+func countAssigned(messages []*azservicebus.ReceivedMessage) (n int) {
 	for _, m := range messages {
 		if identity.LooksAssigned(m.MessageID) {
 			n++

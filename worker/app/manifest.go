@@ -54,7 +54,7 @@ func (c config) readManifest(ctx context.Context) (manifest.Log, error) {
 	defer cancel()
 
 	c.store.ManifestOnly = true
-	store, err := c.openStore(ctx, quiet())
+	store, err := c.openStore(ctx, noopTelemetry())
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (c config) withManifest(ctx context.Context, anySource bool) (config, error
 	first := matches[0].history.Last()
 	for _, match := range matches[1:] {
 		if other := match.history.Last(); other.Identity != first.Identity {
-			return c, wrongUse("the consumer manifest has different settings for %s and %s. Choose one with "+
+			return c, usageErrorf("the consumer manifest has different settings for %s and %s. Choose one with "+
 				"--consumer, --key and --partition; to list them:  %s",
 				first.Source, other.Source, c.suggest("manifest show"))
 		}
@@ -157,7 +157,7 @@ func (c config) inherit(history manifest.Log) (config, error) {
 		if _, given := c.explicit[s.env]; given || recorded[s.env] == "" || ownHash && isHash(s.env) {
 			continue
 		}
-		if err := s.take(recorded[s.env]); err != nil {
+		if err := s.apply(recorded[s.env]); err != nil {
 			return c, fmt.Errorf("cannot use %s from the consumer manifest of %s, written by %s: %w",
 				s.env, current.Source, current.Program, err)
 		}
@@ -168,7 +168,7 @@ func (c config) inherit(history manifest.Log) (config, error) {
 	c.needsInboxRecords = c.needsInboxRecords || current.InboxRecords
 	c.addDeclaredDestinations()
 
-	// Another program may still look: the review marks every message as the owner's.
+	// Another program may still read: the review attributes every message to the owner.
 	here := current
 	here.Identity = manifest.IdentityOf(current.Program, c.worker.Admission)
 	here = here.Following(current)

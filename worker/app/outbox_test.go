@@ -73,7 +73,7 @@ func TestOutboxDiscard_GivesUpOversizedMessage(t *testing.T) {
 
 	env.Services.Faults.Clear()
 	require.Contains(t, env.Run(forwarder, discard...), "discarded 1", "it was kept when the archive failed")
-	require.Contains(t, env.Run(forwarder, "outbox", "list"), "Nothing waits")
+	require.Contains(t, env.Run(forwarder, "outbox", "list"), "No messages are waiting")
 	require.Regexp(t, `discard-outbox.*ticket 4711`, env.Run(forwarder, "deadletter", "log"))
 
 	sent, err := env.Services.Broker.Messages("stock")

@@ -16,11 +16,11 @@ import (
 // outputFlag adds --output. The first format is the default.
 func outputFlag(c *cobra.Command, form *string, forms ...string) {
 	*form = forms[0]
-	c.Flags().VarP(oneOf(form, forms...), "output", "o", "output format")
+	c.Flags().VarP(enumValue(form, forms...), "output", "o", "output format")
 }
 
-// table writes aligned columns. The first row is the header.
-func table(out io.Writer, rows [][]any) error {
+// writeTable writes aligned columns. The first row is the header.
+func writeTable(out io.Writer, rows [][]any) error {
 	w := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
 	for _, row := range rows {
 		for i, cell := range row {
@@ -34,8 +34,8 @@ func table(out io.Writer, rows [][]any) error {
 	return w.Flush()
 }
 
-// age formats the time since at in its largest unit.
-func age(at, now time.Time) string {
+// compactAge formats the time since at in its largest unit.
+func compactAge(at, now time.Time) string {
 	d := now.Sub(at)
 	switch {
 	case at.IsZero():
@@ -61,8 +61,8 @@ func writeJSON(out io.Writer, v any) error {
 	return err
 }
 
-// indented pretty-prints JSON under a heading.
-func indented(out io.Writer, text []byte) error {
+// writeIndented pretty-prints JSON under a heading.
+func writeIndented(out io.Writer, text []byte) error {
 	var b bytes.Buffer
 	if json.Indent(&b, text, "  ", "  ") != nil {
 		b = *bytes.NewBuffer(text)
@@ -71,8 +71,8 @@ func indented(out io.Writer, text []byte) error {
 	return err
 }
 
-// facts writes name-value rows, skipping empty values.
-func facts(out io.Writer, rows [][2]string) {
+// writeFields writes name-value rows, skipping empty values.
+func writeFields(out io.Writer, rows [][2]string) {
 	for _, row := range rows {
 		if row[1] != "" {
 			fmt.Fprintf(out, "%-17s %s\n", row[0], deadletter.Visible(row[1]))
@@ -80,7 +80,7 @@ func facts(out io.Writer, rows [][2]string) {
 	}
 }
 
-func when(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}

@@ -52,7 +52,8 @@ type Program struct {
 	// Destinations lists the queues and topics that the handler sends to. WORKER_DESTINATIONS adds
 	// to them.
 	Destinations []string
-	// Defaults replaces the defaults of settings, by variable name. Variables and flags override it.
+	// Defaults replaces the defaults of settings, by variable name. Variables and flags override
+	// it.
 	Defaults map[string]string
 
 	// Credential replaces DefaultAzureCredential for services that have no key configured.
@@ -68,9 +69,9 @@ type Program struct {
 	Setup func(context.Context, *Env) (worker.Handler, error)
 
 	// Sources runs several consumers in one process. Each has its own handler, Setup, queue or
-	// subscription, concurrency and circuit breakers, and inherits Version, Defaults and Credential.
-	// Their Setup functions may run concurrently. A variable prefixed with a source's name, such as
-	// SHOP_PAYMENTS_SERVICEBUS_QUEUE for shop-payments, applies only to that source.
+	// subscription, concurrency and circuit breakers, and inherits Version, Defaults and
+	// Credential. Their Setup functions may run concurrently. A variable prefixed with a source's
+	// name, such as SHOP_PAYMENTS_SERVICEBUS_QUEUE for shop-payments, applies only to that source.
 	Sources []Program
 }
 
@@ -132,7 +133,7 @@ func (p Program) faults() []error {
 		check(known, "Defaults has the unknown setting %q", name)
 	}
 	for _, name := range p.Destinations {
-		_, err := destination(name)
+		_, err := parseDestination(name)
 		check(err == nil, "Destinations: %v", err)
 	}
 

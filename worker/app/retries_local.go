@@ -64,7 +64,7 @@ func newLocalRetries(address, source string) (localRetries, error) {
 		address = net.JoinHostPort("127.0.0.1", port)
 	}
 	if !loopbackAddress(address) {
-		return localRetries{}, wrongUse(
+		return localRetries{}, usageErrorf(
 			"WORKER_HEALTH_ADDRESS is %q, but --local needs the worker to listen on an address such as 127.0.0.1:8080",
 			address)
 	}
@@ -95,7 +95,7 @@ func (l localRetries) call(ctx context.Context, method string, query url.Values,
 	}
 	request.Header.Set(sourceHeader, l.source)
 
-	response, err := direct.Do(request)
+	response, err := directClient.Do(request)
 	if err != nil {
 		return fmt.Errorf("no response from %s. Check that the worker is running with this WORKER_HEALTH_ADDRESS: %w",
 			l.address, err)

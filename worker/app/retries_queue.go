@@ -45,7 +45,7 @@ func (q queueRetries) list(ctx context.Context, limit int) ([]worker.Retry, erro
 			page, err := r.PeekMessages(ctx, retriesPage, nil)
 			cancel()
 			if err != nil {
-				return problemOf(q.config, err)
+				return receivingProblem(q.config, err)
 			}
 			if len(page) == 0 {
 				break
@@ -88,7 +88,7 @@ func (q queueRetries) retryNow(ctx context.Context, sequences []int64) (int, err
 			case err == nil:
 				woken++
 			case interrupted:
-				return problemOf(q.config, err)
+				return receivingProblem(q.config, err)
 			default:
 				failures = append(failures, fmt.Errorf("message %d: %w", sequence, err))
 			}

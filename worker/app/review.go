@@ -37,7 +37,7 @@ type review struct {
 // openReview opens the review of the selected source. It uses the worker's pipeline, so both always
 // judge a message alike.
 func openReview(c *cobra.Command, sys system) (*review, error) {
-	cfg, err := resolve(sys, c.Flags(), (*config).settings, everyCheck()...)
+	cfg, err := resolve(sys, c.Flags(), (*config).settings, allChecks()...)
 	if err != nil {
 		return nil, err
 	}
@@ -62,16 +62,16 @@ func newReview(c *cobra.Command, sys system, cfg config) (*review, error) {
 		return nil, err
 	}
 
-	wc := cfg.workerConfig(quiet())
+	wc := cfg.workerConfig(noopTelemetry())
 	r := &review{config: cfg, sender: wc.Outbox.Sender}
 	if r.broker, err = cfg.reviewBroker(forwarded); err != nil {
 		return nil, err
 	}
-	if r.store, err = cfg.openStore(c.Context(), quiet()); err != nil {
+	if r.store, err = cfg.openStore(c.Context(), noopTelemetry()); err != nil {
 		return nil, err
 	}
 
-	r.env, err = cfg.setUp(c.Context(), sys, r.store, quiet())
+	r.env, err = cfg.setUp(c.Context(), sys, r.store, noopTelemetry())
 	if err != nil {
 		r.store.Close()
 		return nil, err
@@ -110,7 +110,7 @@ func (c config) reviewBroker(forwarded bool) (*amqpbroker.Broker, error) {
 
 // tracer returns a tracer without a broker.
 func (c config) tracer(store *cosmosstore.Store, settings deadletter.Settings) (deadletter.Tracer, error) {
-	admitter, err := admission.New(c.workerConfig(quiet()).Admission)
+	admitter, err := admission.New(c.workerConfig(noopTelemetry()).Admission)
 	if err != nil {
 		return deadletter.Tracer{}, withCode(exitUsage, err)
 	}
@@ -188,7 +188,7 @@ func (c config) reviewSettings(sys system, forwarded bool) deadletter.Settings {
 
 // explain adds advice to a broker error.
 func (r *review) explain(err error) error {
-	if p := problemOf(r.config, err); p != nil {
+	if p := receivingProblem(r.config, err); p != nil {
 		return p
 	}
 	return err

@@ -47,7 +47,8 @@ func (o pageOutbox) Get(ctx context.Context, partition, documentID string) (work
 }
 
 func (o pageOutbox) Send(ctx context.Context, u worker.Unsent, by deadletter.Command) error {
-	// The operator may just have repaired the destination. An open breaker would repeat the old error.
+	// The operator may just have repaired the destination. An open breaker would repeat the old
+	// error.
 	p, err := o.r.newPipeline()
 	if err != nil {
 		return err

@@ -20,8 +20,8 @@ type system struct {
 	Process
 }
 
-// named replaces {program} with the program's name.
-func (s system) named(text string) string {
+// expandName replaces {program} with the program's name.
+func (s system) expandName(text string) string {
 	return strings.ReplaceAll(text, "{program}", s.program.Name)
 }
 
@@ -40,9 +40,9 @@ func run(ctx context.Context, sys system) int {
 	}
 
 	root.SetArgs(append([]string{}, sys.Args...)) // cobra reads os.Args if this is nil
-	begun := false
+	started := false
 	root.PersistentPreRun = func(c *cobra.Command, _ []string) {
-		begun = true
+		started = true
 		sys.warnOfSettings(c.Flags())
 	}
 	c, err := root.ExecuteContextC(ctx)
@@ -54,7 +54,7 @@ func run(ctx context.Context, sys system) int {
 	if e, ok := errors.AsType[*exitError](err); ok {
 		return e.code
 	}
-	if !begun { // a flag or an argument is wrong
+	if !started { // invalid flag or argument
 		fmt.Fprintf(sys.Stderr, "Usage: %s\nSee %s --help\n", c.UseLine(), c.CommandPath())
 		return exitUsage
 	}
@@ -63,10 +63,10 @@ func run(ctx context.Context, sys system) int {
 }
 
 func newRoot(sys system) *cobra.Command {
-	root := group(sys.program.Name, sys.program.Summary)
+	root := newCommandGroup(sys.program.Name, sys.program.Summary)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.Version = versionText(sys.program) // which gives it --version
+	root.Version = versionText(sys.program) // enables --version
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetIn(sys.Stdin)
 	root.SetOut(sys.Stdout)
@@ -74,7 +74,7 @@ func newRoot(sys system) *cobra.Command {
 	root.SetUsageFunc(usage)
 	if len(sys.program.Sources) > 0 {
 		root.PersistentFlags().
-			Var(oneOf(new(string), sys.sourceNames()...), sourceFlag, "source to use; run and check default to all")
+			Var(enumValue(new(string), sys.sourceNames()...), sourceFlag, "source to use; run and check default to all")
 	}
 
 	root.AddCommand(newRun(sys), newCheck(sys), newSend(sys), newGet(sys), newDeadletter(sys), newOutbox(sys),
@@ -83,8 +83,8 @@ func newRoot(sys system) *cobra.Command {
 	return root
 }
 
-// group returns a command that only has subcommands.
-func group(use, short string) *cobra.Command {
+// newCommandGroup returns a command that only has subcommands.
+func newCommandGroup(use, short string) *cobra.Command {
 	return &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -100,7 +100,7 @@ func usage(c *cobra.Command) error {
 	for _, s := range new(config).settings() {
 		if s.flag == "" {
 			if shown {
-				secrets += fmt.Sprintf("  %-30s %s\n", s.env, s.meaning)
+				secrets += fmt.Sprintf("  %-30s %s\n", s.env, s.help)
 			}
 			continue
 		}
@@ -108,7 +108,7 @@ func usage(c *cobra.Command) error {
 		if shown = f != nil; shown {
 			of := *f
 			table.AddFlag(&of)
-			f.Hidden = true // from cobra's own text
+			f.Hidden = true // omit it from cobra's flag list
 		}
 	}
 
@@ -128,8 +128,9 @@ func (c config) suggest(format string, args ...any) string {
 	return c.command + " " + fmt.Sprintf(format, args...) + c.given
 }
 
-// typed returns the executable as the user typed it, or "" for the temporary binary of go run.
-func typed(arg string) string {
+// invokedName returns the executable as the user typed it, or "" for the temporary binary of go
+// run.
+func invokedName(arg string) string {
 	if strings.Contains(arg, "go-build") {
 		return ""
 	}

@@ -86,7 +86,7 @@ func TestHealth_ServerHasTimeouts(t *testing.T) {
 
 func TestHealthcheck_UsesNoProxy(t *testing.T) {
 	t.Parallel()
-	require.Nil(t, direct.Transport.(*http.Transport).Proxy, "HTTP_PROXY would be asked for a worker that listens on the container's own address")
+	require.Nil(t, directClient.Transport.(*http.Transport).Proxy, "HTTP_PROXY would be asked for a worker that listens on the container's own address")
 }
 
 func TestHealthcheck_ProbesConfiguredAddress(t *testing.T) {
@@ -177,9 +177,9 @@ func TestDeadletterLog_IsPerQueue(t *testing.T) {
 
 func TestSuggest_UsesTypedExecutable(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, "./shop-payments", typed("./shop-payments"))
-	require.Equal(t, `'/my programs/shop'`, typed("/my programs/shop"))
-	require.Empty(t, typed("/cache/go-build123/b001/exe/orderworker"), "it is gone when go run ends")
+	require.Equal(t, "./shop-payments", invokedName("./shop-payments"))
+	require.Equal(t, `'/my programs/shop'`, invokedName("/my programs/shop"))
+	require.Empty(t, invokedName("/cache/go-build123/b001/exe/orderworker"), "it is gone when go run ends")
 	source := Program{Name: "shop-payments"}
 	s := system{Program{Name: "shop", Sources: []Program{source}}, Process{Command: "./shop"}}
 	require.Equal(t, "./shop --source shop-payments", s.commandOf(source))

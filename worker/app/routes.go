@@ -20,7 +20,7 @@ type route struct {
 func newMux(routes []route) (mux *http.ServeMux, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = wrongUse("invalid HTTP route: %v", cause)
+			err = usageErrorf("invalid HTTP route: %v", cause)
 		}
 	}()
 

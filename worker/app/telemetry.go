@@ -97,12 +97,12 @@ func (t *telemetry) flush() {
 	defer cancel()
 	for _, stop := range t.stop {
 		if err := stop(ctx); err != nil {
-			t.log.LogAttrs(ctx, slog.LevelWarn, "telemetry was not sent completely", slog.String("error", err.Error()))
+			t.log.LogAttrs(ctx, slog.LevelWarn, "telemetry flush failed", slog.String("error", err.Error()))
 		}
 	}
 }
 
-// newLogger writes to out and, when logs are exported, there too.
+// newLogger returns a logger that writes to out and to the log exporter, if there is one.
 func (t *telemetry) newLogger(c config, out io.Writer) *slog.Logger {
 	if t.logs == nil {
 		return c.logger(out)
@@ -115,7 +115,7 @@ func (t *telemetry) newLogger(c config, out io.Writer) *slog.Logger {
 // exported, or each rejected export would cause another.
 func reportTelemetryFaults(local *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
-		local.LogAttrs(context.Background(), slog.LevelWarn, "telemetry cannot be exported",
+		local.LogAttrs(context.Background(), slog.LevelWarn, "telemetry export failed",
 			slog.String("error", err.Error()))
 	}))
 	otel.SetLogger(logr.FromSlogHandler(local.Handler()))

@@ -81,7 +81,7 @@ func TestTelemetry_LogsExportErrors(t *testing.T) {
 	otel.Handle(errors.New("the collector is away"))
 	var line map[string]any
 	require.NoError(t, json.Unmarshal(out.Bytes(), &line))
-	require.Equal(t, "telemetry cannot be exported", line["msg"])
+	require.Equal(t, "telemetry export failed", line["msg"])
 	require.Equal(t, "the collector is away", line["error"])
 }
 

@@ -91,19 +91,19 @@ func (r *reader) skip() []byte {
 // order and sorted at the end of their object if necessary.
 type canonicaliser struct {
 	reader
-	visit  func(at *selection, number []byte) // optional; called for each number
-	unread bool                               // validate only; discard the output
+	visit        func(at *selection, number []byte) // optional; called for each number
+	validateOnly bool                               // validate only; discard the output
 
 	out     []byte
 	members []member // of all open objects, the innermost last
 	names   []byte   // unescaped member names
 	scratch []byte
 	picks   []pick
-	leaves  int // scalars and empty containers that count
+	leaves  int // scalars and empty containers included in the hash
 
-	refused bool   // nesting is too deep, or a number is out of range
-	twice   string // a duplicate member name, ending at offset twiceAt
-	twiceAt int
+	overLimit     bool   // nesting is too deep, or a number is out of range
+	duplicateName string // a duplicate member name, ending at offset duplicateEnd
+	duplicateEnd  int
 }
 
 // member locates a member of an open object: its name in names, and its encoding, including the
@@ -126,16 +126,16 @@ func (c *canonicaliser) run(sel *selection, depth int) error {
 
 	depth = min(cmp.Or(depth, MaxDepth), MaxDepth)
 	if jsontext.Value(c.text).IsValid(jsontext.AllowDuplicateNames(true)) {
-		if !c.unread {
+		if !c.validateOnly {
 			c.out = make([]byte, 0, len(c.text)+len(c.text)/8+16)
 		}
 		c.write(sel, depth, 0)
-		if !c.refused && c.twiceAt == 0 {
+		if !c.overLimit && c.duplicateEnd == 0 {
 			return nil
 		}
 	}
 
-	if err := search(c.text, depth); err != nil {
+	if err := locateProblem(c.text, depth); err != nil {
 		return err
 	}
 
@@ -150,7 +150,7 @@ func (c *canonicaliser) write(at *selection, depth, undo int) {
 	case '{', '[':
 		switch {
 		case depth == 0:
-			c.refused = true
+			c.overLimit = true
 			c.skip()
 		case first == '{':
 			c.object(at, depth-1)
@@ -160,7 +160,7 @@ func (c *canonicaliser) write(at *selection, depth, undo int) {
 	case '"':
 		from := c.pos
 		switch value := c.string(); {
-		case c.unread:
+		case c.validateOnly:
 		case len(value) == c.pos-from-2: // no escapes, so copy it verbatim
 			c.out = append(c.out, c.text[from:c.pos]...)
 		default:
@@ -176,12 +176,12 @@ func (c *canonicaliser) write(at *selection, depth, undo int) {
 			c.visit(at, raw)
 		}
 		out, ok := appendNumber(c.out, raw)
-		c.out, c.refused = out, c.refused || !ok
+		c.out, c.overLimit = out, c.overLimit || !ok
 		c.leaves++
 	}
 
 	switch {
-	case c.unread:
+	case c.validateOnly:
 		c.out = c.out[:undo]
 	case at == nil:
 	case at.ignored:
@@ -234,7 +234,7 @@ func (c *canonicaliser) object(at *selection, depth int) {
 		if len(c.members) == cap(c.members) {
 			c.members = append(
 				make([]member, 0, 2*len(c.members)+1),
-				c.members...) // append alone would copy large ones far more often
+				c.members...) // grows faster than append, which avoids copies
 		}
 
 		c.members = append(c.members, m)
@@ -263,7 +263,7 @@ func (c *canonicaliser) sort(start int, own []member) {
 	c.out = c.out[:start]
 	for i, m := range own {
 		if i > 0 && c.compareNames(own[i-1], m) == 0 {
-			c.twice, c.twiceAt = string(c.names[m.name:m.nameEnd]), c.pos
+			c.duplicateName, c.duplicateEnd = string(c.names[m.name:m.nameEnd]), c.pos
 		}
 		text := bytes.TrimPrefix(c.scratch[int(m.start)-start:int(m.end)-start], []byte{','})
 		if len(text) > 0 && len(c.out) > start {
@@ -276,15 +276,15 @@ func (c *canonicaliser) sort(start int, own []member) {
 // duplicate returns the problem for a duplicate member name.
 func (c *canonicaliser) duplicate() *Problem {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(c.text), jsontext.AllowDuplicateNames(true))
-	for err := error(nil); err == nil && dec.InputOffset() < int64(c.twiceAt); {
+	for err := error(nil); err == nil && dec.InputOffset() < int64(c.duplicateEnd); {
 		_, err = dec.ReadToken()
 	}
-	path := dec.StackPointer().Parent().AppendToken(c.twice)
+	path := dec.StackPointer().Parent().AppendToken(c.duplicateName)
 	return &Problem{
 		Reason: reason.DuplicateName,
-		Offset: int64(c.twiceAt),
-		Path:   cutPath(path),
-		Cause:  "an object names one member twice",
+		Offset: int64(c.duplicateEnd),
+		Path:   truncatePath(path),
+		Cause:  "duplicate member name",
 	}
 }
 

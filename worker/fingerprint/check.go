@@ -32,7 +32,7 @@ type Problem struct {
 	Cause string
 }
 
-// Error describes the problem by position, path and bound.
+// Error returns the cause with its path and offset.
 func (p *Problem) Error() string {
 	text := "fingerprint: " + p.Cause
 	if p.Path != "" {
@@ -47,8 +47,8 @@ func (p *Problem) Error() string {
 // MaxPath limits reported paths, in bytes, excluding the truncation marker.
 const MaxPath = 200
 
-// cutPath truncates a path at a character boundary. Member names can be arbitrarily long.
-func cutPath[Path ~string | ~[]byte](path Path) string {
+// truncatePath truncates a path at a character boundary. Member names can be arbitrarily long.
+func truncatePath[Path ~string | ~[]byte](path Path) string {
 	if len(path) <= MaxPath {
 		return string(path)
 	}
@@ -63,12 +63,13 @@ func cutPath[Path ~string | ~[]byte](path Path) string {
 // syntax, member names, nesting or numbers. depth limits the nesting of objects and arrays; zero
 // means [MaxDepth].
 func Check(body []byte, depth int) error {
-	c := canonicaliser{reader: reader{text: body}, unread: true}
+	c := canonicaliser{reader: reader{text: body}, validateOnly: true}
 	return c.run(nil, depth)
 }
 
-// search locates the first problem other than a duplicate name. It returns nil if there is none.
-func search(body []byte, depth int) error {
+// locateProblem locates the first problem other than a duplicate name. It returns nil if there is
+// none.
+func locateProblem(body []byte, depth int) error {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(body), jsontext.AllowDuplicateNames(true))
 	for more := true; more; more = dec.StackDepth() > 0 {
 		start, kind := dec.InputOffset(), dec.PeekKind()
@@ -95,15 +96,15 @@ func search(body []byte, depth int) error {
 			return &Problem{
 				Reason: reason.NumberOutOfRange,
 				Offset: dec.InputOffset() - int64(len(number)),
-				Path:   cutPath(dec.StackPointer()),
-				Cause:  "a number that no double can hold",
+				Path:   truncatePath(dec.StackPointer()),
+				Cause:  "a number outside the range of a double",
 			}
 		}
 	}
 
 	end := dec.InputOffset()
 	if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
-		return &Problem{Reason: reason.NotJSON, Offset: end, Cause: follows(bytes.TrimLeft(body[end:], jsonSpace))}
+		return &Problem{Reason: reason.NotJSON, Offset: end, Cause: describeTrailing(bytes.TrimLeft(body[end:], jsonSpace))}
 	}
 
 	return nil
@@ -111,12 +112,12 @@ func search(body []byte, depth int) error {
 
 // problem converts a tokeniser error. No other function inspects those errors.
 func problem(dec *jsontext.Decoder, body []byte, err error) error {
-	p := &Problem{Reason: reason.NotJSON, Offset: dec.InputOffset(), Cause: "it ends too early"}
+	p := &Problem{Reason: reason.NotJSON, Offset: dec.InputOffset(), Cause: "unexpected end of input"}
 	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
 	if !ok {
 		return p
 	}
-	p.Offset, p.Path = syntax.ByteOffset, cutPath(syntax.JSONPointer)
+	p.Offset, p.Path = syntax.ByteOffset, truncatePath(syntax.JSONPointer)
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		p.Reason, p.Cause = explain(body, p.Offset)
 	}
@@ -134,43 +135,43 @@ func explain(body []byte, offset int64) (code, cause string) {
 	before = bytes.TrimRight(before, jsonSpace)
 	switch {
 	case begins(`\\u[dD][89a-fA-F]`): // the tokeniser stops at no other surrogate
-		return reason.InvalidUTF8, `an escape \ud800 to \udfff without its other half`
+		return reason.InvalidUTF8, `an unpaired surrogate escape (\ud800 to \udfff)`
 	case begins(`NaN|-?Inf`):
-		return reason.NotJSON, "NaN or Infinity, which JSON does not have"
+		return reason.NotJSON, "NaN or Infinity, which JSON does not allow"
 	case begins(`<`):
 		return reason.NotJSON, "it looks like XML or HTML"
 	case begins(`'`):
-		return reason.NotJSON, "a single quote, where JSON takes double quotes"
+		return reason.NotJSON, "a single quote, where JSON requires double quotes"
 	case begins(`\x{feff}`):
 		return reason.NotJSON, "a byte order mark within the text"
 	case begins(`//|/\*`):
-		return reason.NotJSON, "a comment, which JSON does not have"
+		return reason.NotJSON, "a comment, which JSON does not allow"
 	case begins(`[\x00-\x1f]`):
 		return reason.NotJSON, "a control character that is not escaped"
 	case begins(`,\s*[}\]]`):
-		return reason.NotJSON, "a comma before the end of an object or array"
-	case len(before) == 0 && wrappedBase64(rest):
+		return reason.NotJSON, "a trailing comma"
+	case len(before) == 0 && looksBase64(rest):
 		return reason.NotJSON, "it looks like JSON or gzip in base64"
 	case begins(`[a-zA-Z]`) && (len(before) == 0 || bytes.ContainsAny(before[len(before)-1:], "{[:,")):
-		return reason.NotJSON, "a word without quotes, of which JSON has only true, false and null"
+		return reason.NotJSON, "an unquoted word other than true, false or null"
 	}
 
-	return reason.NotJSON, "no JSON from here on"
+	return reason.NotJSON, "invalid syntax"
 }
 
-// wrappedBase64 reports whether text begins like JSON or gzip in base64.
-func wrappedBase64(text []byte) bool {
+// looksBase64 reports whether text begins like JSON or gzip in base64.
+func looksBase64(text []byte) bool {
 	head, _ := base64.StdEncoding.DecodeString(string(text[:min(4, len(text))]))
 	return bytes.HasPrefix(head, []byte("\x1f\x8b")) || regexp.MustCompile(`^[{\[]["{}\[\]\s]`).Match(head)
 }
 
-// follows describes trailing data after a complete value. rest has no leading whitespace.
-func follows(rest []byte) string {
+// describeTrailing describes trailing data after a complete value. rest has no leading whitespace.
+func describeTrailing(rest []byte) string {
 	switch {
 	case bytes.HasPrefix(rest, []byte("{")), bytes.HasPrefix(rest, []byte("[")):
-		return "another value follows the first, and each needs a message of its own"
+		return "another value follows the first; send each as a separate message"
 	case len(bytes.Trim(rest, "\x00")) == 0:
 		return "NUL characters follow the value"
 	}
-	return "something follows the value"
+	return "unexpected data after the value"
 }

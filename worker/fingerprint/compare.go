@@ -7,9 +7,9 @@ import (
 
 // The kinds of differences.
 const (
-	Added   = "added"   // only the arrived body has it
-	Removed = "removed" // only the stored body has it
-	Changed = "changed" // both have it, with different values
+	Added   = "added"   // only in the incoming body
+	Removed = "removed" // only in the stored body
+	Changed = "changed" // in both, with different values
 )
 
 // A Difference is a path at which two bodies differ. It never includes the values.
@@ -47,9 +47,9 @@ func Compare(stored, arrived []byte, r Parameters, limit int) []Difference {
 
 	at := h.sel
 	if len(r.Only) > 0 {
-		at = &selection{below: map[string]*selection{}}
+		at = &selection{children: map[string]*selection{}}
 		for _, pointer := range r.Only {
-			at.below[pointer] = h.sel.at(pointer)
+			at.children[pointer] = h.sel.at(pointer)
 		}
 	}
 
@@ -68,7 +68,7 @@ type differ struct {
 	limit    int
 	found    []Difference
 	a, b     side
-	path     []byte // the pointer of the newest value
+	path     []byte // JSON pointer to the current value
 	pointers bool   // the names of the next object are pointers
 }
 
@@ -119,7 +119,8 @@ func (d *differ) object(at *selection) {
 			d.b.member()
 		default:
 			below(d.a.name)
-			if d.value(at.member(d.a.name)); d.full() {
+			d.value(at.member(d.a.name))
+			if d.full() {
 				return
 			}
 			d.a.member()
@@ -167,7 +168,7 @@ func (d *differ) array(at *selection) {
 }
 
 func (d *differ) report(kind string) {
-	d.found = append(d.found, Difference{Path: cutPath(d.path), Kind: kind})
+	d.found = append(d.found, Difference{Path: truncatePath(d.path), Kind: kind})
 }
 
 // side reads one of two canonical texts.

@@ -28,7 +28,7 @@ const MaxExactBytes = 2 << 20
 // error is a [*Problem], with reason TooLarge if the result exceeds [MaxExactBytes]. Time and
 // memory are linear in the body size.
 func Inexact(body []byte, depth int) ([]Exact, error) {
-	c := canonicaliser{reader: reader{text: body}, unread: true}
+	c := canonicaliser{reader: reader{text: body}, validateOnly: true}
 	rounded := false
 	c.visit = func(_ *selection, number []byte) { rounded = rounded || !survivesDouble(number) }
 	if err := c.run(nil, depth); err != nil || !rounded {
@@ -51,8 +51,7 @@ func Inexact(body []byte, depth int) ([]Exact, error) {
 		}
 	}
 
-	cause := fmt.Sprintf("numbers that a double cannot hold are kept as text with their path beside the document; "+
-		"here that takes more than the %d bytes that can be kept", MaxExactBytes)
+	cause := fmt.Sprintf("numbers that a double would round are also stored as strings with their paths, and these exceed the limit of %d bytes", MaxExactBytes)
 	return nil, &Problem{Reason: reason.TooLarge, Offset: -1, Limit: MaxExactBytes, Cause: cause}
 }
 
@@ -72,7 +71,7 @@ func Restore(body []byte, exact []Exact) ([]byte, error) {
 
 	var out []byte
 	copied := 0
-	c := canonicaliser{reader: reader{text: body}, unread: true}
+	c := canonicaliser{reader: reader{text: body}, validateOnly: true}
 	c.visit = func(at *selection, number []byte) {
 		if at == nil || !roundsTo(at.original, number) {
 			return
@@ -88,7 +87,8 @@ func Restore(body []byte, exact []Exact) ([]byte, error) {
 // survivesDouble reports whether a number keeps its decimal value in a round trip through float64.
 func survivesDouble(raw []byte) bool {
 	if len(raw) <= 15 && !bytes.ContainsAny(raw, "eE") {
-		return true // At most 15 digits survive, and without an exponent none is near the ends of the range.
+		// A float64 preserves 15 digits, and cannot overflow or underflow without an exponent.
+		return true
 	}
 	f, err := strconv.ParseFloat(string(raw), 64)
 	if err != nil {

@@ -77,21 +77,21 @@ func TestCheck_ExplainsCommonMistakes(t *testing.T) {
 		{"JSON in base64", "eyJvcmRlcklkIjoxfQ==", "in base64"},
 		{"an array in base64, indented", "\nWwogIHsiYSI6MX0KXQ==", "in base64"},
 		{"gzip in base64", "H4sIAAAAAAAA/6tWyi9KSS3yTFGyqgUA", "in base64"},
-		{"a word that is no base64 of JSON", "hello", "a word without quotes"},
-		{"a name without quotes", `{a:1}`, "a word without quotes"},
-		{"what Python writes", `{"a": None}`, "a word without quotes"},
-		{"what JavaScript writes for an object", `[object Object]`, "a word without quotes"},
-		{"a word cut short", `{"a":tru}`, "no JSON from here on"},
-		{"a number in another base", `{"a":0x10}`, "no JSON from here on"},
-		{"a comma at the end of an object", `{"a":1, }`, "a comma before the end"},
-		{"a comma at the end of an array", `[1,]`, "a comma before the end"},
+		{"a word that is no base64 of JSON", "hello", "an unquoted word"},
+		{"a name without quotes", `{a:1}`, "an unquoted word"},
+		{"what Python writes", `{"a": None}`, "an unquoted word"},
+		{"what JavaScript writes for an object", `[object Object]`, "an unquoted word"},
+		{"a word cut short", `{"a":tru}`, "invalid syntax"},
+		{"a number in another base", `{"a":0x10}`, "invalid syntax"},
+		{"a comma at the end of an object", `{"a":1, }`, "a trailing comma"},
+		{"a comma at the end of an array", `[1,]`, "a trailing comma"},
 		{"a comment before the value", `/* */{}`, "a comment"},
 		{"a comment in it", "{// x\n}", "a comment"},
-		{"a line for each value", "{}\n{}\n", "a message of its own"},
-		{"values with a comma between", "{},{}", "something follows"},
+		{"a line for each value", "{}\n{}\n", "a separate message"},
+		{"values with a comma between", "{},{}", "unexpected data"},
 		{"the end of a C string", "{}\x00", "NUL characters follow"},
-		{"a comment behind the value", `{} // x`, "something follows"},
-		{"nothing", "", "too early"},
+		{"a comment behind the value", `{} // x`, "unexpected data"},
+		{"nothing", "", "unexpected end"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p := problemOf(t, fingerprint.Check([]byte(tt.body), 0))
@@ -124,7 +124,7 @@ func TestParameters_ReportAllProblems(t *testing.T) {
 	_, err = fingerprint.NewParameters("bytes", []string{"/a"}, nil)
 	require.ErrorContains(t, err, "bytes")
 	_, err = fingerprint.NewParameters("", []string{"/data"}, []string{"/data/id"})
-	require.ErrorContains(t, err, "never count")
+	require.ErrorContains(t, err, "has no effect")
 	_, err = fingerprint.NewParameters("", []string{"/data"}, []string{"/data2", "/datab/c"})
 	require.NoError(t, err, "a longer name is not within a shorter one")
 }

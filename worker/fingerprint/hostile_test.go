@@ -49,7 +49,7 @@ func TestInexact_RejectsPathExpansion(t *testing.T) {
 				require.Empty(t, found)
 				require.Equal(t, reason.TooLarge, p.Reason)
 				require.Equal(t, fingerprint.MaxExactBytes, p.Limit)
-				require.Contains(t, p.Cause, "beside the document")
+				require.Contains(t, p.Cause, "also stored as strings")
 				t.Logf("%d bytes allocated: %v", cost, p)
 				require.Less(t, cost, uint64(16*hostileSize+4*fingerprint.MaxExactBytes))
 			})
@@ -63,7 +63,7 @@ func TestInexact_AcceptsUpToLimit(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, found, 1900)
 	_, err = fingerprint.Inexact([]byte(nest(1, 1000, list(number, 18*2100))), 0)
-	require.ErrorContains(t, err, fmt.Sprintf("more than the %d bytes", fingerprint.MaxExactBytes))
+	require.ErrorContains(t, err, fmt.Sprintf("the limit of %d bytes", fingerprint.MaxExactBytes))
 }
 
 func TestRestore_CostIgnoresPathLength(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 // The values of the fields of [Parameters].
 const (
-	// Version1 is the version of the canonical form that this package makes.
+	// Version1 is the current version of the canonical form.
 	Version1 = 1
 	// SHA256 is the only algorithm of version 1.
 	SHA256 = "sha256"
@@ -93,7 +93,7 @@ func (r Parameters) Validate() error {
 	if r.Version != Version1 || r.Algorithm != SHA256 || !form || !part {
 		errs = append(
 			errs,
-			fmt.Errorf("fingerprint: version %d, algorithm %q, form %q and part %q are not known together",
+			fmt.Errorf("fingerprint: version %d, algorithm %q, form %q and part %q are not a supported combination",
 				r.Version, r.Algorithm, r.Form, r.Part),
 		)
 	}
@@ -125,7 +125,7 @@ func (r Parameters) Validate() error {
 			r.Ignore,
 			func(i string) bool { return jsontext.Pointer(i).Contains(jsontext.Pointer(o)) },
 		); i >= 0 {
-			bad("Only", "only %q lies in ignore %q: it would never count", o, r.Ignore[i])
+			bad("Only", "only %q is inside ignore %q, so it has no effect", o, r.Ignore[i])
 		}
 	}
 
@@ -135,7 +135,7 @@ func (r Parameters) Validate() error {
 // ErrUnknownParameters means that this version does not support the parameters, usually because a
 // newer version stored them. The content cannot be compared.
 var ErrUnknownParameters = errors.New(
-	"fingerprint: unknown parameters; use the version of the product that stored them, or a newer one")
+	"fingerprint: unknown parameters; use the release that stored them, or a newer one")
 
 // ValidatePointer checks the syntax of a JSON pointer (RFC 6901).
 func ValidatePointer(pointer string) error {
@@ -148,14 +148,14 @@ func ValidatePointer(pointer string) error {
 
 // A selection is a trie of JSON pointers. A nil selection is empty.
 type selection struct {
-	below    map[string]*selection
+	children map[string]*selection
 	ignored  bool
 	picked   bool
 	pointer  string // when picked
 	original string // the text of the number
 }
 
-// newSelection returns the tree of valid parameters.
+// newSelection builds the trie for validated parameters.
 func newSelection(r Parameters) *selection {
 	if len(r.Ignore)+len(r.Only) == 0 {
 		return nil
@@ -174,13 +174,13 @@ func newSelection(r Parameters) *selection {
 // at returns the node for a valid pointer, creating it if needed.
 func (s *selection) at(pointer string) *selection {
 	for token := range jsontext.Pointer(pointer).Tokens() {
-		next := s.below[token]
+		next := s.children[token]
 		if next == nil {
 			next = &selection{}
-			if s.below == nil {
-				s.below = map[string]*selection{}
+			if s.children == nil {
+				s.children = map[string]*selection{}
 			}
-			s.below[token] = next
+			s.children[token] = next
 		}
 		s = next
 	}
@@ -191,12 +191,12 @@ func (s *selection) member(name []byte) *selection {
 	if s == nil {
 		return nil
 	}
-	return s.below[string(name)]
+	return s.children[string(name)]
 }
 
 func (s *selection) element(i int) *selection {
-	if s == nil || len(s.below) == 0 {
+	if s == nil || len(s.children) == 0 {
 		return nil
 	}
-	return s.below[strconv.Itoa(i)]
+	return s.children[strconv.Itoa(i)]
 }

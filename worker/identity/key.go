@@ -26,9 +26,9 @@ type Kind string
 
 // The kinds of keys.
 const (
-	String     Kind = "string"     // text: the normal case
+	String     Kind = "string"     // a string, which is the usual kind
 	Ulong      Kind = "ulong"      // an AMQP unsigned long, in decimal
-	UUID       Kind = "uuid"       // an AMQP uuid, in the usual form of five groups in lower case
+	UUID       Kind = "uuid"       // an AMQP uuid, hyphenated and in lower case
 	Binary     Kind = "binary"     // AMQP binary, in lower-case hexadecimal
 	Number     Kind = "number"     // an integer from a JSON body, in decimal
 	CloudEvent Kind = "cloudevent" // the id of a CloudEvent, with its source
@@ -145,16 +145,16 @@ func Kinds() []Kind { return []Kind{String, Ulong, UUID, Binary, Number, CloudEv
 // Validate checks that the key is well-formed for its kind. Package admission limits its length.
 func (k Key) Validate() error {
 	if k.Kind == CloudEvent {
-		if err := visible("the source of a cloudevent", k.Source); err != nil {
+		if err := requireVisible("the source of a cloudevent", k.Source); err != nil {
 			return err
 		}
-		return visible("the id of a cloudevent", k.Value)
+		return requireVisible("the id of a cloudevent", k.Value)
 	}
 	if k.Source != "" {
 		return fmt.Errorf("only a cloudevent has a source, and this key is a %s", k.Kind)
 	}
 
-	if err := visible("the key", k.Value); err != nil {
+	if err := requireVisible("the key", k.Value); err != nil {
 		return err
 	}
 	if k.Kind == String {
@@ -174,7 +174,7 @@ func (k Key) Validate() error {
 
 	_, err := strconv.ParseUint(k.Value, 10, 64)
 	if matches, _ := regexp.MatchString(form, k.Value); !matches || k.Kind == Ulong && err != nil {
-		return fmt.Errorf("%q is not the standard text of a %s", k.Value, k.Kind)
+		return fmt.Errorf("%q is not the canonical form of a %s", k.Value, k.Kind)
 	}
 
 	return nil
@@ -197,8 +197,8 @@ func LooksAssigned(id string) bool {
 	return len(id) == 32 && strings.Trim(id, "0123456789abcdef") == ""
 }
 
-// visible rejects empty, invalid and blank strings.
-func visible(what, text string) error {
+// requireVisible rejects empty, invalid and blank strings.
+func requireVisible(what, text string) error {
 	switch {
 	case text == "":
 		return errors.New(what + " is empty")

@@ -55,8 +55,7 @@ func ParseDocumentID(id string) (Key, error) {
 		return Key{}, fmt.Errorf("%w: %w", ErrNotKeyID, err)
 	}
 
-	// An id that parses but is written otherwise (an escaped letter, an odd form without need) is
-	// not the id of the key.
+	// Reject non-canonical spellings, such as an escaped letter or an unnecessary ~odd tag.
 	if k.DocumentID() != id {
 		return Key{}, fmt.Errorf("%w: the key %s has the id %q", ErrNotKeyID, k, k.DocumentID())
 	}
@@ -79,7 +78,7 @@ func parseID(id string) (Key, error) {
 	if rest, ok := strings.CutPrefix(id, tagConsumer); ok {
 		name, tail, ok := strings.Cut(rest, ".")
 		if !ok {
-			return Key{}, errors.New("the consumer is not ended by a dot")
+			return Key{}, errors.New("missing dot after the consumer")
 		}
 		var err error
 		if consumer, err = unescape(name); err != nil {
@@ -113,11 +112,11 @@ func parseRest(id string) (Key, error) {
 	return Key{Kind: kind, Value: value}, err
 }
 
-// fields splits at the first n-1 dots, since only the last field may hold dots of its own.
+// fields splits at the first n-1 dots, since only the last field may contain dots.
 func fields(s string, n int) ([]string, error) {
 	parts := strings.SplitN(s, ".", n)
 	if len(parts) != n {
-		return nil, fmt.Errorf("the form has %d fields, not %d", n, len(parts))
+		return nil, fmt.Errorf("expected %d fields, found %d", n, len(parts))
 	}
 	for i, p := range parts {
 		var err error

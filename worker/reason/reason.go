@@ -10,17 +10,17 @@ import "fmt"
 const (
 	MissingMessageID         = "MissingMessageId"         // the key is absent, empty or blank
 	MissingPartition         = "MissingPartition"         // the partition is absent or cannot be used
-	UnsupportedMessageIDType = "UnsupportedMessageIdType" // the key is of a type that cannot be a key
+	UnsupportedMessageIDType = "UnsupportedMessageIdType" // the key has an unsupported type
 	KeyTooLong               = "KeyTooLong"               // the key is too long
 	InvalidKey               = "InvalidKey"               // the key is not valid text
 	EmptyBody                = "EmptyBody"                // no body, or only whitespace
-	UnsupportedBody          = "UnsupportedBody"          // an AMQP body that carries no bytes: a list, a map, a number
+	UnsupportedBody          = "UnsupportedBody"          // an AMQP list, map or number
 	DataContractBody         = "DataContractBody"         // a legacy .NET envelope that cannot be unwrapped
 	UnsupportedEncoding      = "UnsupportedEncoding"      // a content encoding other than gzip or identity
 	InvalidCompression       = "InvalidCompression"       // declared as gzip, but not valid gzip
 	InvalidUTF8              = "InvalidUTF8"              // the body is not UTF-8 text
 	NotJSON                  = "NotJSON"                  // the body is not one JSON value
-	DuplicateName            = "DuplicateName"            // an object names one member twice
+	DuplicateName            = "DuplicateName"            // an object has a duplicate member name
 	BodyNotObject            = "BodyNotObject"            // JSON, but not an object
 	TooDeep                  = "TooDeep"                  // nested beyond the store's limit
 	TooLarge                 = "TooLarge"                 // exceeds the configured limit or the store's
@@ -33,7 +33,7 @@ const (
 const (
 	ContentConflict     = "ContentConflict"     // other content is stored under the key
 	StoredHashMissing   = "StoredHashMissing"   // the stored document has no hash to compare
-	StoredRecordUnknown = "StoredRecordUnknown" // a record is stored that only a newer version can read
+	StoredRecordUnknown = "StoredRecordUnknown" // the record needs a newer release
 	KeyCollision        = "KeyCollision"        // the document stored under this id belongs to another key
 	DocumentConflict    = "DocumentConflict"    // a document other than the first exists already
 	ConflictUnread      = "ConflictUnread"      // the store rejected the create but has no document to compare
@@ -45,7 +45,7 @@ const (
 
 // Handler rejections and repeated failures.
 const (
-	Rejected            = "Rejected"            // the handler's default code; it may give its own
+	Rejected            = "Rejected"            // the default code for a handler's rejection
 	InvalidEffects      = "InvalidEffects"      // the handler returned documents that can never be stored
 	HandlerPanic        = "HandlerPanic"        // the handler panicked at every delivery
 	HandlerError        = "HandlerError"        // the handler failed at every delivery

@@ -67,7 +67,7 @@ func TestAnnounce_SendsEventAndCommand(t *testing.T) {
 
 	require.Equal(t, []string{"o-1~part.accepted"}, messageIDs(t, env, audit))
 	require.Equal(t, []string{"o-1~part.reserve"}, messageIDs(t, env, "stock"))
-	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "Nothing waits") })
+	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "No messages are waiting") })
 }
 
 func TestAnnounce_ReplaysReply(t *testing.T) {
@@ -144,7 +144,7 @@ func TestAnnounce_OperatorSendsOutbox(t *testing.T) {
 	require.Contains(t, env.Run(program(), "outbox", "send", "--execute", "--reason", "ticket 4711"), "1 sent")
 	require.Equal(t, []string{"o-1~part.reserve"}, messageIDs(t, env, "stock"))
 
-	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "Nothing waits") })
+	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "No messages are waiting") })
 	require.Regexp(t, `send-outbox.*o-.*ticket 4711`, env.Run(program(), "deadletter", "log"))
 }
 

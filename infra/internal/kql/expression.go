@@ -10,7 +10,7 @@ import (
 // Row is one row. A value is nil, string, int64, bool, time.Time, time.Duration or dynamic.
 type Row map[string]any
 
-// expression is computed for one row at a time. Its columns must exist, also where there is no row.
+// An expression is evaluated per row. Its columns must exist even if the table is empty.
 type expression struct {
 	columns []string
 	value   func(r Row, now time.Time) (any, error)
@@ -39,12 +39,12 @@ func combined(of []expression, f func(values []any, now time.Time) (any, error))
 	}}
 }
 
-// expression reads or, and, comparison, operand: from loose to tight.
+// expression parses, in order of increasing precedence: or, and, comparison, operand.
 func (p *parser) expression() expression {
 	return p.junction("or", func() expression { return p.junction("and", p.comparison) })
 }
 
-// junction reads operands between a word. Null counts as false, as it does in where.
+// junction parses operands joined by a logical operator. Null is false, as in a where clause.
 func (p *parser) junction(word string, operand func() expression) expression {
 	all := []expression{operand()}
 	for p.accept(word) {
@@ -101,7 +101,7 @@ func (p *parser) comparison() expression {
 	})
 }
 
-// list reads expressions up to a closing parenthesis.
+// list parses expressions up to a closing parenthesis.
 func (p *parser) list() []expression {
 	var all []expression
 	for p.err == nil && !p.accept(")") {
@@ -137,11 +137,11 @@ func (p *parser) operand() expression {
 		}
 		return p.members(expression{columns: []string{t.text}, value: func(r Row, _ time.Time) (any, error) { return r[t.text], nil }})
 	}
-	p.fail("%q where a value belongs", t.text)
+	p.fail("expected a value, found %q", t.text)
 	return constant(nil)
 }
 
-// span reads a length of time. Kusto has days, Go has not.
+// span parses a timespan literal. Unlike Go, Kusto has a unit for days.
 func (p *parser) span(text string) time.Duration {
 	if n, isDays := cutSuffixNumber(text, "d"); isDays {
 		return time.Duration(n) * 24 * time.Hour
@@ -159,7 +159,7 @@ func cutSuffixNumber(text, suffix string) (int, bool) {
 	return n, err == nil && text[last:] == suffix
 }
 
-// members reads .name after a value of type dynamic.
+// members parses member accesses on a dynamic value.
 func (p *parser) members(of expression) expression {
 	for p.accept(".") {
 		name := p.name()

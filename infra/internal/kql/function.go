@@ -17,7 +17,8 @@ type builtin struct {
 	result    func(values []any, now time.Time) (any, error)
 }
 
-// builtins are those that the queries use. Each follows https://learn.microsoft.com/kusto/query.
+// builtins returns the functions that the queries use. Each follows
+// https://learn.microsoft.com/kusto/query.
 func builtins() map[string]builtin {
 	return map[string]builtin{
 		"now":        {0, func(_ []any, now time.Time) (any, error) { return now, nil }},
@@ -72,7 +73,7 @@ func parseJSON(v any) (any, error) {
 	return dynamic{value}, nil
 }
 
-// memberOf is null where there is no such member, or no object.
+// memberOf returns an object's member, or null if it is absent or the value is not an object.
 func memberOf(v any, name string) (any, error) {
 	d, ok := v.(dynamic)
 	if !ok {

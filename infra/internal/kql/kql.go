@@ -42,7 +42,7 @@ func Run(query string, tables map[string]Table, now time.Time) (Table, error) {
 	}
 	run := p.pipeline()
 	if p.peek() != (token{}) {
-		p.fail("%q after the end", p.peek().text)
+		p.fail("unexpected %q after the query", p.peek().text)
 	}
 	if p.err != nil {
 		return Table{}, p.err
@@ -50,7 +50,7 @@ func Run(query string, tables map[string]Table, now time.Time) (Table, error) {
 	return run(tables, now)
 }
 
-// pipeline reads a source and the operators after it.
+// pipeline parses a source and the operators after it.
 func (p *parser) pipeline() pipeline {
 	source := p.source()
 	var operators []operator
@@ -85,13 +85,13 @@ func (p *parser) source() pipeline {
 	return func(tables map[string]Table, _ time.Time) (Table, error) {
 		t, ok := tables[name]
 		if !ok {
-			return t, fmt.Errorf("kql: there is no table %s", name)
+			return t, fmt.Errorf("kql: unknown table %s", name)
 		}
 		return t, nil
 	}
 }
 
-// union reads sources that must have the same columns.
+// union parses sources that must have the same columns.
 func (p *parser) union() pipeline {
 	sources := []pipeline{p.source()}
 	for p.accept(",") {
@@ -134,7 +134,7 @@ func (p *parser) operator() operator {
 	}
 }
 
-// named reads name = expression, ...; a column may stand for itself unless names must be given.
+// named parses a list of name = expression. A bare column is allowed unless names are required.
 func (p *parser) named(must bool) []namedExpression {
 	var all []namedExpression
 	for {
@@ -152,11 +152,11 @@ func (p *parser) named(must bool) []namedExpression {
 	}
 }
 
-// known returns an error if the table lacks any of the columns.
-func (t Table) known(columns []string) error {
+// requireColumns returns an error if the table lacks any of the columns.
+func (t Table) requireColumns(columns []string) error {
 	for _, c := range columns {
 		if !slices.Contains(t.Columns, c) {
-			return fmt.Errorf("kql: there is no column %s among %v", c, t.Columns)
+			return fmt.Errorf("kql: unknown column %s; the table has %v", c, t.Columns)
 		}
 	}
 	return nil

@@ -14,8 +14,9 @@ type token struct {
 
 // tokenPattern has one group for each kind of token, in the order of tokenKinds.
 var (
-	tokenPattern = regexp.MustCompile(`^(?:(\s+|//[^\n]*)|([A-Za-z_]\w*)|'([^'\\\n]*)'|(\d+(?:ms|[smhd])\b)|(\d+\b)|(==|!=|<=|>=|[|(),.;=<>]))`)
-	tokenKinds   = []string{"", "space", "name", "text", "span", "number", "sign"}
+	tokenPattern = regexp.MustCompile(`^(?:(\s+|//[^\n]*)|([A-Za-z_]\w*)|'([^'\\\n]*)'|` +
+		`(\d+(?:ms|[smhd])\b)|(\d+\b)|(==|!=|<=|>=|[|(),.;=<>]))`)
+	tokenKinds = []string{"", "space", "name", "text", "span", "number", "sign"}
 )
 
 func tokenize(query string) ([]token, error) {
@@ -24,7 +25,7 @@ func tokenize(query string) ([]token, error) {
 		m := tokenPattern.FindStringSubmatchIndex(query)
 		if m == nil {
 			line, _, _ := strings.Cut(query, "\n")
-			return nil, fmt.Errorf("kql: unknown text at %q", line)
+			return nil, fmt.Errorf("kql: invalid token at %q", line)
 		}
 		for group := 1; group < len(tokenKinds); group++ {
 			if from := m[2*group]; from >= 0 && tokenKinds[group] != "space" {
@@ -36,7 +37,7 @@ func tokenize(query string) ([]token, error) {
 	return append(tokens, token{}), nil
 }
 
-// parser reads tokens from first to last. The first error stays, and ends the reading.
+// A parser consumes tokens in order. It stops at the first error and keeps it.
 type parser struct {
 	tokens []token
 	err    error
@@ -60,7 +61,7 @@ func (p *parser) next() token {
 	return t
 }
 
-// accept takes the next token when it is this name or sign.
+// accept consumes the next token if it is the given name or punctuation.
 func (p *parser) accept(text string) bool {
 	t := p.peek()
 	if t.text != text || (t.kind != "name" && t.kind != "sign") {
@@ -72,14 +73,14 @@ func (p *parser) accept(text string) bool {
 
 func (p *parser) expect(text string) {
 	if !p.accept(text) {
-		p.fail("%q where %q belongs", p.peek().text, text)
+		p.fail("expected %q, found %q", text, p.peek().text)
 	}
 }
 
 func (p *parser) name() string {
 	t := p.next()
 	if t.kind != "name" {
-		p.fail("%q where a name belongs", t.text)
+		p.fail("expected a name, found %q", t.text)
 	}
 	return t.text
 }

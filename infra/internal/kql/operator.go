@@ -9,7 +9,7 @@ import (
 func where(condition expression) operator {
 	return func(in Table, _ map[string]Table, now time.Time) (Table, error) {
 		out := Table{Columns: in.Columns}
-		if err := in.known(condition.columns); err != nil {
+		if err := in.requireColumns(condition.columns); err != nil {
 			return out, err
 		}
 		for _, r := range in.Rows {
@@ -41,27 +41,27 @@ func project(named []namedExpression) operator {
 	return func(in Table, _ map[string]Table, now time.Time) (Table, error) {
 		var out Table
 		for _, n := range named {
-			if err := in.known(n.columns); err != nil {
+			if err := in.requireColumns(n.columns); err != nil {
 				return out, err
 			}
 			out.Columns = append(out.Columns, n.name)
 		}
 		for _, r := range in.Rows {
-			made := Row{}
+			row := Row{}
 			for _, n := range named {
 				v, err := n.value(r, now)
 				if err != nil {
 					return out, err
 				}
-				made[n.name] = v
+				row[n.name] = v
 			}
-			out.Rows = append(out.Rows, made)
+			out.Rows = append(out.Rows, row)
 		}
 		return out, nil
 	}
 }
 
-// order reads columns; the default of Kusto is descending.
+// order parses sort columns. Kusto sorts in descending order by default.
 func (p *parser) order() operator {
 	column := p.name()
 	sign := -1
@@ -71,7 +71,7 @@ func (p *parser) order() operator {
 		p.accept("desc")
 	}
 	return func(in Table, _ map[string]Table, _ time.Time) (Table, error) {
-		if err := in.known([]string{column}); err != nil {
+		if err := in.requireColumns([]string{column}); err != nil {
 			return in, err
 		}
 		var failed error
@@ -87,7 +87,8 @@ func (p *parser) order() operator {
 	}
 }
 
-// join reads kind=leftouter source on column. The column comes from the left side; a row without a partner has nulls.
+// join parses "kind=leftouter SOURCE on COLUMN". The column comes from the left side, and unmatched
+// rows get nulls.
 func (p *parser) join() operator {
 	for _, word := range []string{"kind", "=", "leftouter"} {
 		p.expect(word)
@@ -99,14 +100,14 @@ func (p *parser) join() operator {
 		out := Table{Columns: slices.Clone(in.Columns)}
 		partners, err := right(tables, now)
 		if err == nil {
-			err = partners.known([]string{column})
+			err = partners.requireColumns([]string{column})
 		}
 		if err == nil {
-			err = in.known([]string{column})
+			err = in.requireColumns([]string{column})
 		}
 		for _, c := range partners.Columns {
 			if slices.Contains(out.Columns, c) {
-				c += "1" // as Kusto names the second of two
+				c += "1" // Kusto's suffix for a duplicate column name
 			}
 			out.Columns = append(out.Columns, c)
 		}
@@ -123,14 +124,14 @@ func joined(r Row, columns []string, partners Table, column string) []Row {
 		if partner[column] != r[column] {
 			continue
 		}
-		made := maps.Clone(r)
+		row := maps.Clone(r)
 		for c, v := range partner {
 			if slices.Contains(columns, c) {
 				c += "1"
 			}
-			made[c] = v
+			row[c] = v
 		}
-		out = append(out, made)
+		out = append(out, row)
 	}
 	if out == nil {
 		out = []Row{r}

@@ -13,7 +13,7 @@ type aggregate struct {
 	values func(rows []Row, now time.Time) ([]any, error)
 }
 
-// summarize reads aggregates, by, columns.
+// summarize parses "AGGREGATES by COLUMNS".
 func (p *parser) summarize() operator {
 	aggregates := []aggregate{p.aggregate()}
 	for p.accept(",") {
@@ -25,13 +25,13 @@ func (p *parser) summarize() operator {
 		var out Table
 		for _, n := range by {
 			out.Columns = append(out.Columns, n.name)
-			if err := in.known(n.columns); err != nil {
+			if err := in.requireColumns(n.columns); err != nil {
 				return out, err
 			}
 		}
 		for _, a := range aggregates {
 			out.Columns = append(out.Columns, a.names...)
-			if err := in.known(a.needs); err != nil {
+			if err := in.requireColumns(a.needs); err != nil {
 				return out, err
 			}
 		}
@@ -80,7 +80,8 @@ func grouped(rows []Row, by []namedExpression, now time.Time) ([]*group, error) 
 	return all, nil
 }
 
-// aggregate reads one of count, sum, min, max, take_any and arg_max. All but arg_max must be named.
+// aggregate parses one of count, sum, min, max, take_any and arg_max. All but arg_max must be
+// named.
 func (p *parser) aggregate() aggregate {
 	name := p.name()
 	if name == "arg_max" {
@@ -136,7 +137,7 @@ func sum(name string, of expression) aggregate {
 	}}
 }
 
-// argMax reads the columns of the row in which the first of them is greatest.
+// argMax parses arg_max, which selects the row that maximizes its first column.
 func (p *parser) argMax() aggregate {
 	p.expect("(")
 	columns := []string{p.name()}
@@ -155,7 +156,8 @@ func (p *parser) argMax() aggregate {
 	}}
 }
 
-// bestOf returns the first row whose value no other row surpasses in the wanted direction, 0 being none.
+// bestOf returns the first row with the extreme value in the given direction. Direction 0 selects
+// any row.
 func bestOf(rows []Row, of expression, direction int, now time.Time) (Row, error) {
 	best := rows[0]
 	for _, r := range rows[1:] {

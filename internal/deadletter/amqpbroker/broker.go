@@ -50,9 +50,9 @@ type Broker struct {
 	// largePeek serializes peeks unless the last one returned only small messages.
 	largePeek     chan struct{}
 	smallMessages atomic.Bool
-	// turn guards the fields below and the opening of links. It is a channel so that waiting can be
+	// sem guards the fields below and the opening of links. It is a channel so that waiting can be
 	// cancelled.
-	turn   chan struct{}
+	sem    chan struct{}
 	link   *connection
 	closed bool
 }
@@ -68,7 +68,7 @@ func New(o Options) (*Broker, error) {
 		options:   o,
 		to:        connstring.ConnectionString{Host: o.Namespace},
 		source:    o.Queue,
-		turn:      make(chan struct{}, 1),
+		sem:       make(chan struct{}, 1),
 		largePeek: make(chan struct{}, 1),
 	}
 	if !o.Forwarded {
@@ -77,14 +77,14 @@ func New(o Options) (*Broker, error) {
 
 	switch {
 	case o.Queue == "":
-		return nil, errors.New("amqpbroker: the queue is missing")
+		return nil, errors.New("amqpbroker: Queue is empty")
 	case o.ConnectionString != "":
 		var err error
 		if b.to, err = connstring.Parse(o.ConnectionString); err != nil {
-			return nil, fmt.Errorf("amqpbroker: the connection string cannot be used: %w", err)
+			return nil, fmt.Errorf("amqpbroker: invalid connection string: %w", err)
 		}
 	case o.Namespace == "" || o.Credential == nil:
-		return nil, errors.New("amqpbroker: give a connection string, or a namespace and a credential")
+		return nil, errors.New("amqpbroker: set ConnectionString, or Namespace and Credential")
 	}
 
 	return b, nil
@@ -92,8 +92,8 @@ func New(o Options) (*Broker, error) {
 
 // Close closes the connection. Unreleased locks expire.
 func (b *Broker) Close() {
-	b.turn <- struct{}{}
-	defer func() { <-b.turn }()
+	b.sem <- struct{}{}
+	defer func() { <-b.sem }()
 	b.closed = true
 	b.disconnect()
 }
@@ -113,8 +113,8 @@ func (b *Broker) disconnect() {
 const (
 	// callTimeout limits one attempt, including connecting.
 	callTimeout = 30 * time.Second
-	// tries is the maximum number of attempts after lost connections.
-	tries = 3
+	// maxAttempts is the maximum number of attempts after lost connections.
+	maxAttempts = 3
 )
 
 // call runs open and then use. It retries when throttled, and reconnects if the connection is lost.
@@ -123,34 +123,34 @@ func (b *Broker) call(
 	ctx context.Context, repeat bool, open func(context.Context, *connection) error, use func(context.Context) error,
 ) error {
 	for try := 1; ; try++ {
-		c, used, err := b.once(ctx, open, use)
+		c, used, err := b.attempt(ctx, open, use)
 		for retry := 0; serverBusy(err) && retry < throttleRetries && b.pacer.backOff(ctx, retry); retry++ {
-			c, used, err = b.once(ctx, open, use)
+			c, used, err = b.attempt(ctx, open, use)
 		}
 
-		if c == nil || !lost(ctx, err) {
+		if c == nil || !isConnectionLost(ctx, err) {
 			return err
 		}
-		b.turn <- struct{}{}
+		b.sem <- struct{}{}
 		if b.link == c {
 			b.disconnect()
 		}
-		<-b.turn
-		if try == tries || used && !repeat {
+		<-b.sem
+		if try == maxAttempts || used && !repeat {
 			return err
 		}
 	}
 }
 
-// once makes one attempt. It returns the connection, if one was opened, and whether use ran.
-func (b *Broker) once(
+// attempt makes one attempt. It returns the connection, if one was opened, and whether use ran.
+func (b *Broker) attempt(
 	ctx context.Context, open func(context.Context, *connection) error, use func(context.Context) error,
 ) (c *connection, used bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
 	select {
-	case b.turn <- struct{}{}:
+	case b.sem <- struct{}{}:
 	case <-ctx.Done():
 		return nil, false, ctx.Err()
 	}
@@ -164,7 +164,7 @@ func (b *Broker) once(
 		err = ErrClosed
 	}
 
-	<-b.turn
+	<-b.sem
 	if err != nil {
 		return c, false, err
 	}
@@ -172,9 +172,9 @@ func (b *Broker) once(
 	return c, true, use(ctx)
 }
 
-// lost reports whether err may indicate a lost connection. A cancelled context does not, and other
-// callers may still be using the connection.
-func lost(ctx context.Context, err error) bool {
+// isConnectionLost reports whether err may indicate a lost connection. A cancelled context does
+// not, and other callers may still be using the connection.
+func isConnectionLost(ctx context.Context, err error) bool {
 	if _, responded := errors.AsType[*StatusError](err); err == nil || responded || ctx.Err() != nil {
 		return false
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter/wire"
 )
 
-// connection holds an AMQP connection and its links. Broker.turn guards the maps.
+// connection holds an AMQP connection and its links. Broker.sem guards the maps.
 type connection struct {
 	conn    *amqp.Conn
 	session *amqp.Session
@@ -96,13 +96,13 @@ const (
 	kindSAS = "servicebus.windows.net:sastoken"
 	// scope is the Microsoft Entra ID scope. The double slash is intentional.
 	scope = "https://servicebus.azure.net//.default"
-	// keyLife is the lifetime of a token that is signed with a key.
-	keyLife = 2 * time.Hour
+	// sasLifetime is the lifetime of a token that is signed with a key.
+	sasLifetime = 2 * time.Hour
 )
 
 // token returns the type, value and expiry of a $cbs token.
 func (b *Broker) token(ctx context.Context, audience string) (kind, text string, end time.Time, err error) {
-	switch end = time.Now().Add(keyLife); {
+	switch end = time.Now().Add(sasLifetime); {
 	case b.options.ConnectionString == "":
 		t, err := b.options.Credential.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{scope}})
 		return "jwt", t.Token, t.ExpiresOn, err

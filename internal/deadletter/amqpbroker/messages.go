@@ -46,7 +46,7 @@ func (b *Broker) peek(ctx context.Context, path string, from int64, limit int) (
 	if err != nil {
 		return nil, err
 	}
-	encoded, err := each[[]byte](reply, "message")
+	encoded, err := messageFields[[]byte](reply, "message")
 	if len(encoded) > 0 {
 		b.smallMessages.Store(!slices.ContainsFunc(encoded, func(m []byte) bool { return len(m) > largeMessage }))
 	}
@@ -59,8 +59,8 @@ func (b *Broker) peek(ctx context.Context, path string, from int64, limit int) (
 	return found, err
 }
 
-// each returns the named field of every message in a response.
-func each[T any](reply *amqp.Message, name string) ([]T, error) {
+// messageFields returns the named field of every message in a response.
+func messageFields[T any](reply *amqp.Message, name string) ([]T, error) {
 	if statusOf(reply) == http.StatusNoContent {
 		return nil, nil
 	}
@@ -81,8 +81,8 @@ func each[T any](reply *amqp.Message, name string) ([]T, error) {
 	return out, nil
 }
 
-// moreWait is how long to wait for each message after the first.
-const moreWait = 150 * time.Millisecond
+// nextMessageWait is how long to wait for each message after the first.
+const nextMessageWait = 150 * time.Millisecond
 
 // Lock implements [deadletter.Broker]. Each call uses a new link: locks outlive it, and an idle
 // link with credit would lock new arrivals.
@@ -111,9 +111,9 @@ func (b *Broker) Lock(
 	return messages, err
 }
 
-// drainTime limits draining and closing a link. Messages sent after that stay locked until their
+// drainTimeout limits draining and closing a link. Messages sent after that stay locked until their
 // locks expire.
-const drainTime = 2 * time.Second
+const drainTimeout = 2 * time.Second
 
 // receive takes the available messages and closes the link. It reports an error only if it received
 // none, since a lasting failure recurs on the next call.
@@ -127,21 +127,21 @@ func receive(
 		waiting, cancel := context.WithTimeout(ctx, wait)
 		var m *amqp.Message
 		if m, err = r.Receive(waiting, nil); err == nil {
-			messages, wait = append(messages, locked(m)), moreWait
+			messages, wait = append(messages, toLockedMessage(m)), nextMessageWait
 		}
 		cancel()
 	}
 
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTime)
+	drainCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 	defer cancel()
 
 	if len(messages) < limit {
-		_ = r.DrainCredit(ending, nil)
+		_ = r.DrainCredit(drainCtx, nil)
 	}
 
-	_ = r.Close(ending)
+	_ = r.Close(drainCtx)
 	for m := r.Prefetched(); m != nil; m = r.Prefetched() { // these arrived during the drain
-		messages = append(messages, locked(m))
+		messages = append(messages, toLockedMessage(m))
 	}
 
 	if len(messages) > 0 || errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
@@ -151,9 +151,9 @@ func receive(
 	return nil, err
 }
 
-// locked extracts a delivery's sequence number and lock token. The delivery tag is the token in
-// .NET GUID byte order; management requests use network order.
-func locked(received *amqp.Message) deadletter.LockedMessage {
+// toLockedMessage extracts a delivery's sequence number and lock token. The delivery tag is the
+// token in .NET GUID byte order; management requests use network order.
+func toLockedMessage(received *amqp.Message) deadletter.LockedMessage {
 	m := deadletter.Parse(wire.Unwrap(received.Data))
 	l := deadletter.LockedMessage{Sequence: m.Sequence}
 	if t := received.DeliveryTag; len(t) == len(l.Lock) {
@@ -175,10 +175,10 @@ func (b *Broker) LockDeferred(ctx context.Context, sequence int64) (deadletter.L
 		"sequence-numbers": []int64{sequence}, "receiver-settle-mode": uint32(1),
 	})
 	if err != nil {
-		return deadletter.LockedMessage{}, asLock(err)
+		return deadletter.LockedMessage{}, mapLockError(err)
 	}
 
-	tokens, err := each[amqp.UUID](reply, "lock-token")
+	tokens, err := messageFields[amqp.UUID](reply, "lock-token")
 	if err == nil && len(tokens) != 1 {
 		err = deadletter.ErrLockLost
 	}
@@ -189,8 +189,8 @@ func (b *Broker) LockDeferred(ctx context.Context, sequence int64) (deadletter.L
 	return deadletter.LockedMessage{Sequence: sequence, Lock: deadletter.LockToken(tokens[0])}, nil
 }
 
-// asLock maps the statuses for a lost lock to [deadletter.ErrLockLost].
-func asLock(err error) error {
+// mapLockError maps the statuses for a lost lock to [deadletter.ErrLockLost].
+func mapLockError(err error) error {
 	if e, ok := errors.AsType[*StatusError](err); ok &&
 		(e.Status == http.StatusGone || e.Status == http.StatusNotFound) {
 		return deadletter.ErrLockLost
@@ -205,7 +205,7 @@ func (b *Broker) Renew(ctx context.Context, locks []deadletter.LockToken) error 
 		tokens[i] = amqp.UUID(l)
 	}
 	_, err := b.manage(ctx, b.source, true, "renew-lock", map[string]any{"lock-tokens": tokens})
-	return asLock(err)
+	return mapLockError(err)
 }
 
 // Complete implements [deadletter.Broker]. It does not retry after a lost connection, because the
@@ -218,17 +218,17 @@ func (b *Broker) settle(ctx context.Context, repeat bool, status string, lock de
 	_, err := b.manage(ctx, b.source, repeat, "update-disposition", map[string]any{
 		"disposition-status": status, "lock-tokens": []amqp.UUID{amqp.UUID(lock)},
 	})
-	return asLock(err)
+	return mapLockError(err)
 }
 
-// releases is the number of concurrent abandon requests. Each carries one lock.
-const releases = 32
+// releaseConcurrency is the number of concurrent abandon requests. Each carries one lock.
+const releaseConcurrency = 32
 
 // Release implements [deadletter.Broker].
 func (b *Broker) Release(ctx context.Context, locks []deadletter.LockToken) error {
 	errs := make([]error, len(locks))
 	var work errgroup.Group
-	work.SetLimit(releases)
+	work.SetLimit(releaseConcurrency)
 	for i, lock := range locks {
 		work.Go(func() error {
 			if err := b.settle(ctx, true, "abandoned", lock); !errors.Is(err, deadletter.ErrLockLost) {

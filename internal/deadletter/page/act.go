@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// actPatience is how long an action waits for a running plan or another process's locks.
-	actPatience = 8 * time.Second
+	// actWaitLimit is how long an action waits for a running plan or another process's locks.
+	actWaitLimit = 8 * time.Second
 	// actTimeout limits one action. The action continues if the client disconnects.
 	actTimeout = time.Minute
 )
@@ -46,7 +46,7 @@ func (s *source) perform(r *http.Request, c deadletter.Command) (out deadletter.
 	if r.PathValue("archive") != "" {
 		out, err = s.restore(ctx, r, c)
 	} else {
-		out, err = s.actInTurn(ctx, r, c)
+		out, err = s.actExclusive(ctx, r, c)
 	}
 
 	if _, ok := errors.AsType[statusError](err); ok {
@@ -69,15 +69,15 @@ func (s *source) actionContext() (context.Context, context.CancelFunc) {
 	}
 }
 
-func (s *source) actInTurn(ctx context.Context, r *http.Request, c deadletter.Command) (deadletter.Outcome, error) {
+func (s *source) actExclusive(ctx context.Context, r *http.Request, c deadletter.Command) (deadletter.Outcome, error) {
 	n, err := sequenceOf(r)
 	if err != nil {
 		return deadletter.Outcome{}, err
 	}
 
-	waiting, cancel := context.WithTimeout(ctx, actPatience)
+	waiting, cancel := context.WithTimeout(ctx, actWaitLimit)
 	defer cancel()
-	if !s.jobs.take(waiting) {
+	if !s.jobs.acquire(waiting) {
 		return deadletter.Outcome{}, statusError{http.StatusConflict, "A plan is running. Try again when it has finished."}
 	}
 	defer s.jobs.release()
@@ -115,7 +115,7 @@ func commandOf(r *http.Request, action deadletter.Action) (c deadletter.Command,
 		Why:      deadletter.Clip(r.PostForm.Get("why"), deadletter.MaxWhy),
 		Choice:   choiceOf(r),
 		Expect:   deadletter.Kind(r.PostForm.Get("verdict")),
-		Patience: actPatience,
+		Patience: actWaitLimit,
 	}
 	if strings.TrimSpace(c.Why) == "" {
 		return c, badRequest("A reason is required. Go back and enter one.")

@@ -38,15 +38,16 @@ func newGuard(o Options) (*guard, error) {
 	// Cookies are shared across ports, so the name includes the port.
 	g.cookie = "orderworker-review" + o.Hosts[0][strings.LastIndex(o.Hosts[0], ":")+1:]
 	_, _ = rand.Read(g.secret) // never fails
-	if g.keyed() {
+	if g.requiresLink() {
 		g.renewKey()
 	}
 
 	return g, nil
 }
 
-// keyed reports whether browsers need the one-time link. Without it, every local user could act.
-func (g *guard) keyed() bool { return g.Write && g.Authenticate == nil }
+// requiresLink reports whether browsers need the one-time link. Without it, every local user could
+// act.
+func (g *guard) requiresLink() bool { return g.Write && g.Authenticate == nil }
 
 // maxActor limits a user's name, in characters.
 const maxActor = 200
@@ -92,7 +93,7 @@ func (g *guard) identify(r *http.Request) (User, error) {
 	switch {
 	case g.Authenticate != nil:
 		return g.Authenticate(r)
-	case g.keyed() && g.session(r) == "":
+	case g.requiresLink() && g.session(r) == "":
 		return User{}, forbidden("This browser is not signed in. Open the latest one-time link that serve printed.")
 	}
 	return User{Name: g.Actor, Operator: true}, nil
@@ -147,7 +148,7 @@ func (g *guard) session(r *http.Request) string {
 	return session
 }
 
-func (g *guard) begin(w http.ResponseWriter) string {
+func (g *guard) startSession(w http.ResponseWriter) string {
 	session := rand.Text()
 	http.SetCookie(w, &http.Cookie{
 		Name:     g.cookie,
@@ -164,7 +165,7 @@ func (g *guard) begin(w http.ResponseWriter) string {
 func (g *guard) token(w http.ResponseWriter, r *http.Request) string {
 	session := g.session(r)
 	if session == "" {
-		session = g.begin(w)
+		session = g.startSession(w)
 	}
 	return g.sign("form", session)
 }
@@ -189,11 +190,11 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request) error {
 	g := s.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.keyed() && g.session(r) == "" {
+	if g.requiresLink() && g.session(r) == "" {
 		if r.Method != http.MethodGet || r.Header.Get("Sec-Purpose") != "" || !equal(g.key, r.URL.Query().Get("key")) {
 			return forbidden("This one-time link is invalid or already used. Open the latest link that serve printed.")
 		}
-		g.begin(w)
+		g.startSession(w)
 		g.renewKey()
 	}
 	http.Redirect(w, r, "/", http.StatusSeeOther)

@@ -13,14 +13,14 @@ import (
 // maxSteps limits a plan in the web UI. The plan command has no limit.
 const maxSteps = 100_000
 
-// keptJobs is the number of plans kept in memory per source.
-const keptJobs = 20
+// maxJobs is the number of plans kept in memory per source.
+const maxJobs = 20
 
-// moreFailures is the number of new failures that stops a plan.
-const moreFailures = 10
+// maxNewFailures is the number of new failures that stops a plan.
+const maxNewFailures = 10
 
-// keptNotes is the number of unresolved messages that a job lists.
-const keptNotes = 100
+// maxNotes is the number of unresolved messages that a job lists.
+const maxNotes = 100
 
 // A job is a plan with its progress. The goroutine that prepares or applies it works on a copy, and
 // publishes each change with [jobs.put].
@@ -59,23 +59,23 @@ func (j job) Unfinished() bool {
 
 // jobs holds a source's plans, and serializes the work that locks messages.
 type jobs struct {
-	turn chan struct{} // a semaphore of size one
+	sem chan struct{} // a semaphore of size one
 
 	mu  sync.Mutex
 	all []job // guarded by mu; the oldest first
 }
 
-// take waits for the turn, and returns false if ctx ends first. Call release afterwards.
-func (j *jobs) take(ctx context.Context) bool {
+// acquire acquires the semaphore, and returns false if ctx ends first. Call release afterwards.
+func (j *jobs) acquire(ctx context.Context) bool {
 	select {
-	case j.turn <- struct{}{}:
+	case j.sem <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-func (j *jobs) release() { <-j.turn }
+func (j *jobs) release() { <-j.sem }
 
 // running returns a snapshot of the running jobs.
 func (j *jobs) running() []job {
@@ -111,7 +111,7 @@ func (j *jobs) put(changed job) {
 func (j *jobs) add(added job) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.all) == keptJobs {
+	if len(j.all) == maxJobs {
 		done := slices.IndexFunc(j.all, func(one job) bool { return !one.Running() })
 		if done < 0 {
 			return false
@@ -175,7 +175,7 @@ func (s *source) apply(id string, c deadletter.Command, pace deadletter.Pace) bo
 
 	// Apply discounts repeated failures that are in the journal, but a failure to write the journal
 	// is not. Those must not block the rest of the plan either.
-	pace.MaxFailures = moreFailures + j.Summary.Counts[deadletter.Broken]
+	pace.MaxFailures = maxNewFailures + j.Summary.Counts[deadletter.Broken]
 	j.Actor = c.Actor
 	j.Why = c.Why
 	j.Rate = pace.Rate
@@ -185,7 +185,7 @@ func (s *source) apply(id string, c deadletter.Command, pace deadletter.Pace) bo
 	s.jobs.put(j)
 	s.work.Go(func() {
 		defer cancel()
-		if err := s.applyInTurn(ctx, &j, c, pace); err != nil {
+		if err := s.applyExclusive(ctx, &j, c, pace); err != nil {
 			j.Err = s.explain(err)
 		}
 		j.Stage = applied
@@ -195,12 +195,12 @@ func (s *source) apply(id string, c deadletter.Command, pace deadletter.Pace) bo
 	return true
 }
 
-func (s *source) applyInTurn(ctx context.Context, j *job, c deadletter.Command, pace deadletter.Pace) error {
+func (s *source) applyExclusive(ctx context.Context, j *job, c deadletter.Command, pace deadletter.Pace) error {
 	a, err := s.Reviewer.Application(j.Plan, c)
 	if err != nil {
 		return err
 	}
-	if !s.jobs.take(ctx) {
+	if !s.jobs.acquire(ctx) {
 		j.Summary.Stopped = "it was cancelled while queued"
 		return nil
 	}
@@ -213,7 +213,7 @@ func (s *source) applyInTurn(ctx context.Context, j *job, c deadletter.Command, 
 	}
 	a.Outcome = func(out deadletter.Outcome) {
 		s.index.acted(out)
-		if !out.Result.Removed() && out.Result != deadletter.Absent && len(j.Notes) < keptNotes {
+		if !out.Result.Removed() && out.Result != deadletter.Absent && len(j.Notes) < maxNotes {
 			j.Notes = append(j.Notes, out)
 		}
 	}

@@ -22,7 +22,7 @@ type outcomePage struct {
 	Next int64
 }
 
-const keptOutcomes = 200
+const maxOutcomes = 200
 
 // outcomes keeps recent results, so reloading one does not repeat the action. The zero value is
 // ready to use.
@@ -37,7 +37,7 @@ func (o *outcomes) keep(p outcomePage) string {
 	defer o.mu.Unlock()
 
 	p.ID = rand.Text()
-	o.pages = append(o.pages[max(0, len(o.pages)-keptOutcomes+1):], p)
+	o.pages = append(o.pages[max(0, len(o.pages)-maxOutcomes+1):], p)
 
 	return "/outcomes/" + p.ID
 }

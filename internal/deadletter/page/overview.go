@@ -82,11 +82,11 @@ func (s *source) overview(w http.ResponseWriter, r *http.Request) error {
 	return s.show(w, r, "counts", "Counts", o)
 }
 
-// timelineBars is how many bars a timeline has at most.
+// timelineBars is the maximum number of bars in a timeline.
 const timelineBars = 24
 
-// widths are the possible bar widths in seconds, from a minute to a year.
-var widths = [...]int64{60, 300, 900, 3600, 3 * 3600, 6 * 3600, 86400, 7 * 86400, 28 * 86400, 364 * 86400}
+// barWidths are the possible bar widths in seconds, from a minute to a year.
+var barWidths = [...]int64{60, 300, 900, 3600, 3 * 3600, 6 * 3600, 86400, 7 * 86400, 28 * 86400, 364 * 86400}
 
 // A bar counts the arrivals in one interval. Height is 1 to 10, or 0 if there are none.
 type bar struct {
@@ -102,7 +102,7 @@ func timeline(arrivals []int64) []bar {
 	}
 
 	first, last, width := slices.Min(arrivals), slices.Max(arrivals), int64(0)
-	for _, width = range widths {
+	for _, width = range barWidths {
 		if last/width-first/width < timelineBars {
 			break
 		}

@@ -111,7 +111,7 @@ func New(o Options) (*Server, error) {
 
 	for _, configured := range o.Sources {
 		src := &source{Server: s, Source: configured}
-		src.jobs.turn = make(chan struct{}, 1)
+		src.jobs.sem = make(chan struct{}, 1)
 		src.index.entries = map[int64]indexEntry{}
 		src.index.changed = map[string]bool{}
 		if len(o.Sources) > 1 {

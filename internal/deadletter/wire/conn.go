@@ -42,15 +42,15 @@ func Verbatim(encoded []byte) *amqp.Message {
 
 // Write implements [net.Conn]. The client library writes one frame per call.
 func (c *Conn) Write(frame []byte) (int, error) {
-	if _, err := c.Conn.Write(unwrapped(frame)); err != nil {
+	if _, err := c.Conn.Write(unwrapFrame(frame)); err != nil {
 		return 0, err
 	}
 	return len(frame), nil
 }
 
-// unwrapped removes the format marker and the data section header from the first frame of a
+// unwrapFrame removes the format marker and the data section header from the first frame of a
 // [Verbatim] message. It returns any other frame unchanged.
-func unwrapped(frame []byte) []byte {
+func unwrapFrame(frame []byte) []byte {
 	const formatField = 3
 
 	code, head := descriptor(frame[min(frameHeader, len(frame)):])
@@ -130,7 +130,7 @@ func (c *Conn) next() ([]byte, error) {
 		return frame[:n], err
 	}
 
-	return wrapped(frame, body), nil
+	return wrapFrame(frame, body), nil
 }
 
 // The performatives that are rewritten (AMQP 1.0, part 2, 2.7.3 and 2.7.5), and field positions in
@@ -142,9 +142,9 @@ const (
 	maxMessageSize = 10
 )
 
-// wrapped puts a transfer's payload in a data section. It also clears the maximum message size in a
-// sender's attach, since wrapping adds bytes. Body is the offset of the frame body.
-func wrapped(frame []byte, body int) []byte {
+// wrapFrame puts a transfer's payload in a data section. It also clears the maximum message size in
+// a sender's attach, since wrapping adds bytes. Body is the offset of the frame body.
+func wrapFrame(frame []byte, body int) []byte {
 	code, head := descriptor(frame[body:])
 	fields, whole := compound(frame[body+head:], typeList)
 	switch {

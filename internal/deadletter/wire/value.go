@@ -21,7 +21,7 @@ const (
 	wide       = 0x10
 )
 
-var errShort = errors.New("truncated value")
+var errTruncated = errors.New("truncated value")
 
 // valueSize returns the size of the value at the start of b, including its constructor.
 func valueSize(b []byte) (int, error) {
@@ -41,7 +41,7 @@ func valueSize(b []byte) (int, error) {
 // width.
 func plainSize(b []byte) (size int, err error) {
 	if len(b) == 0 {
-		return 0, errShort
+		return 0, errTruncated
 	}
 
 	switch kind := b[0] >> 4; kind {
@@ -62,7 +62,7 @@ func plainSize(b []byte) (size int, err error) {
 	}
 
 	if size == 0 || size > len(b) {
-		return 0, errShort
+		return 0, errTruncated
 	}
 
 	return size, nil
@@ -79,8 +79,7 @@ func binaryContent(b []byte) ([]byte, bool) {
 	return nil, false
 }
 
-// descriptor reads the descriptor at the start of a described value, and its size; both are zero
-// when there is none.
+// descriptor returns the code and size of a value's descriptor, or zeros if it has none.
 func descriptor(b []byte) (code uint64, size int) {
 	switch {
 	case len(b) > 3 && b[0] == 0 && b[1] == 0x53:

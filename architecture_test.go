@@ -35,14 +35,17 @@ var importRules = []struct {
 		"emulators and test helpers must not ship",
 	},
 	{
-		"./docs/examples/...", []string{module + "testenv", module + "worker/storetest", "testing"},
+		"./docs/examples/...",
+		[]string{module + "testenv", module + "worker/storetest", "testing"},
 		"examples are production programs",
 	},
 	{
-		"./worker", []string{
+		"./worker",
+		[]string{
 			"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos", module + "cosmosstore", module + "testenv",
 			"testing",
-		}, "the engine works with any store",
+		},
+		"the engine works with any store",
 	},
 	{
 		"./internal/deadletter/...",
@@ -50,16 +53,19 @@ var importRules = []struct {
 		"dead-letter review works with any store",
 	},
 	{
-		"./worker/admission", []string{module + "cosmosstore", module + "testenv", "net/http/httptest"},
+		"./worker/admission",
+		[]string{module + "cosmosstore", module + "testenv", "net/http/httptest"},
 		"admission is a pure function of a message",
 	},
 	{"./worker/fingerprint", []string{"github.com/Azure"}, "fingerprints depend only on bytes"},
 	{"./worker/identity", []string{"github.com/Azure"}, "a document id is a pure function of a key"},
 	{
-		"./worker/storetest", []string{
+		"./worker/storetest",
+		[]string{
 			"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos", module + "cosmosstore", module + "testenv",
 			"github.com/stretchr",
-		}, "the contract suits any store and adds no dependency",
+		},
+		"the contract suits any store and adds no dependency",
 	},
 	{
 		"./cosmosstore",
@@ -67,11 +73,13 @@ var importRules = []struct {
 		"the store depends only on the engine and Cosmos DB",
 	},
 	{
-		"./testenv/...", []string{"github.com/Azure", module + "worker", module + "cosmosstore", module + "cmd"},
+		"./testenv/...",
+		[]string{"github.com/Azure", module + "worker", module + "cosmosstore", module + "cmd"},
 		"a bug shared by client and emulator would go unnoticed",
 	},
 	{
-		"./cmd/devenv", []string{"github.com/Azure", module + "worker", module + "cosmosstore"},
+		"./cmd/devenv",
+		[]string{"github.com/Azure", module + "worker", module + "cosmosstore"},
 		"the demo tests the real program as a black box",
 	},
 }

@@ -16,85 +16,90 @@ import (
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-func refusing(keys ...string) func(int, worker.Commit) *storetest.Fault {
+func rejectCommits(keys ...string) func(int, worker.Commit) *storetest.Fault {
 	return func(_ int, c worker.Commit) *storetest.Fault {
 		for _, key := range keys {
 			if c.MessageID == key {
-				return &storetest.Fault{Err: &worker.UncertainError{Reason: reason.NeverStorable, Refused: true, Cause: errors.New("400")}}
+				return &storetest.Fault{
+					Err: &worker.UncertainError{Reason: reason.NeverStorable, Refused: true, Cause: errors.New("400")},
+				}
 			}
 		}
 		return nil
 	}
 }
 
-// TestAStoreThatRefusesEveryWriteAndAnswersProbesCondemnsNoMessage has too few keys on the queue to
-// tell by their number.
-func TestAStoreThatRefusesEveryWriteAndAnswersProbesCondemnsNoMessage(t *testing.T) {
+// Probes succeed, and there are too few messages for the failure count to indicate an outage.
+func TestStoreBreaker_AllWritesRejectedIsOutage(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
+
 	for n := 1; n <= 3; n++ {
 		t.Run(fmt.Sprintf("%d keys", n), func(t *testing.T) {
 			bubble(t, servicebus.Queue{MaxDeliveryCount: 3, LockDuration: 30 * time.Second}, func(e *env) {
 				e.send("before", `{"n":0}`)
 				w := e.start(worker.Config{MaxDeliveryCount: 3, LockDuration: 30 * time.Second})
 				e.await(time.Minute, "stored", e.drained)
-				e.store.OnCommit(refusing("k-1", "k-2", "k-3"))
+				e.store.OnCommit(rejectCommits("k-1", "k-2", "k-3"))
 				for i := range n {
 					e.send(fmt.Sprintf("k-%d", i+1), `{"n":1}`)
 				}
 
 				for range 12 {
-					e.send("before", `{"n":0}`) // duplicates are answered as ever, and prove nothing
+					e.send("before", `{"n":0}`) // a duplicate does not prove that writes work
 					time.Sleep(30 * time.Minute)
 				}
 
 				require.Empty(e, e.deadLetters())
-				require.ErrorContains(e, e.seen(worker.EventBreakerOpened)[0].Err, "passes health probes, but rejected a write")
+				require.ErrorContains(e, e.seen(worker.EventBreakerOpened)[0].Err,
+					"passes health probes, but rejected a write")
 				e.store.Up()
 				e.await(time.Hour, "drained", e.drained)
 				require.Equal(e, n+1, e.mem.Len())
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-func TestAMessageThatAloneIsRefusedIsToBlame(t *testing.T) {
+func TestStoreBreaker_LoneRejectionIsPoison(t *testing.T) {
 	bubble(t, servicebus.Queue{MaxDeliveryCount: 3, LockDuration: 30 * time.Second}, func(e *env) {
-		e.store.OnCommit(refusing("bad"))
+		e.store.OnCommit(rejectCommits("bad"))
 		e.send("bad", `{"n":1}`)
 		w := e.start(worker.Config{MaxDeliveryCount: 3, LockDuration: 30 * time.Second})
 		for i := range 120 {
 			e.send(fmt.Sprintf("good-%d", i), `{"n":1}`)
 			time.Sleep(time.Minute)
 		}
+
 		e.await(time.Hour, "drained", e.drained)
 		require.Len(e, e.deadLetters(), 1)
 		require.Equal(e, reason.NeverStorable, e.deadLetters()[0].DeadLetterReason)
 		require.Equal(e, 120, e.mem.Len())
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-// TestRestartsWhileWritesHangTouchOneMessageEachAtMost stops ten processes that could commit
-// nothing.
-func TestRestartsWhileWritesHangTouchOneMessageEachAtMost(t *testing.T) {
-	for name, probed := range map[string]bool{"the write probe hangs as well": true, "probes are answered": false} {
+func TestStoreBreaker_RestartCostsOneDelivery(t *testing.T) {
+	for name, probeFails := range map[string]bool{"write probe fails": true, "write probe succeeds": false} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{MaxDeliveryCount: 20, LockDuration: 30 * time.Second}, func(e *env) {
 				hang := func(ctx context.Context) { <-ctx.Done() }
 				e.store.OnCommit(func(int, worker.Commit) *storetest.Fault {
 					return &storetest.Fault{Err: context.DeadlineExceeded, Before: hang}
 				})
-				if probed {
-					e.store.OnReady(func(int) error { return &worker.UnavailableError{Cause: errors.New("no answer")} })
+
+				if probeFails {
+					e.store.OnReady(func(int) error {
+						return &worker.UnavailableError{Cause: errors.New("no response")}
+					})
 				}
 
 				e.sendOrders("o-", 10)
 				for range 10 {
 					w := e.start(worker.Config{MaxDeliveryCount: 20, LockDuration: 30 * time.Second})
 					time.Sleep(15 * time.Second)
-					e.end(w)
+					e.stop(w)
 				}
 
 				total := 0
@@ -102,8 +107,8 @@ func TestRestartsWhileWritesHangTouchOneMessageEachAtMost(t *testing.T) {
 					total += n
 				}
 
-				if probed {
-					require.Zero(e, total, "nothing is received before the store answers a write")
+				if probeFails {
+					require.Zero(e, total, "nothing is received until the write probe succeeds")
 				}
 
 				require.LessOrEqual(e, total, 10, "one delivery for each process")
@@ -112,39 +117,41 @@ func TestRestartsWhileWritesHangTouchOneMessageEachAtMost(t *testing.T) {
 				e.await(time.Hour, "drained", e.drained)
 				require.Equal(e, 10, e.mem.Len())
 				require.Empty(e, e.deadLetters())
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-func TestAFreshProcessOpensUpWithItsFirstCommit(t *testing.T) {
+func TestStoreBreaker_FirstCommitEndsTrial(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		release := make(chan struct{})
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			<-release
 			return order(ctx, m)
 		})
+
 		e.sendOrders("o-", 40)
 		w := e.start(worker.Config{})
 		time.Sleep(15 * time.Second)
-		require.Equal(e, 1, w.Health().InFlight, "it has proven nothing yet")
+
+		require.Equal(e, 1, w.Health().InFlight, "one trial message until the first commit")
 		require.Equal(e, "trial", w.Health().Breaker)
 		require.True(e, w.Health().Ready)
+
 		close(release)
 		e.await(time.Minute, "drained", e.drained)
 		require.Equal(e, "closed", w.Health().Breaker)
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-// A message that waits for something else than the store has not asked the store, and does not keep
-// others from asking.
-func TestAFreshProcessIsNotHeldUpByMessagesThatWait(t *testing.T) {
+// A message that never reaches the store must release its trial permit.
+func TestStoreBreaker_WaitingMessageDoesNotBlockTrial(t *testing.T) {
 	for name, err := range map[string]error{
-		"for a later retry":     worker.RetryAfter(time.Hour, errors.New("the other side is closed")),
-		"between failed tries":  errors.New("a fault of this message"),
-		"for a rejection later": nil,
+		"RetryAfter":     worker.RetryAfter(time.Hour, errors.New("downstream is unavailable")),
+		"handler error":  errors.New("poison"),
+		"slow rejection": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{MaxDeliveryCount: 100}, func(e *env) {
@@ -161,32 +168,38 @@ func TestAFreshProcessIsNotHeldUpByMessagesThatWait(t *testing.T) {
 
 				e.send("waits", `{"n":1}`)
 				e.sendOrders("o-", 10)
-				w := e.start(worker.Config{MaxDeliveryCount: 100, Retry: worker.RetryConfig{Base: time.Minute, Max: time.Minute}})
+				w := e.start(worker.Config{
+					MaxDeliveryCount: 100,
+					Retry:            worker.RetryConfig{Base: time.Minute, Max: time.Minute},
+				})
+
 				e.await(10*time.Second, "the others to be stored", func() bool { return e.mem.Len() == 10 })
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-func TestAFreshProcessWaitsBetweenTheTriesOfACommit(t *testing.T) {
+func TestStoreBreaker_TrialBacksOff(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		var at []time.Time
 		e.store.OnCommit(func(int, worker.Commit) *storetest.Fault {
 			at = append(at, time.Now())
 			return &storetest.Fault{Err: &worker.UnavailableError{Cause: errors.New("503")}}
 		})
+
 		e.send("m", `{"n":1}`)
 		w := e.start(worker.Config{})
 		e.await(time.Minute, "open", func() bool { return w.Health().Breaker == "open" })
-		e.end(w)
+		e.stop(w)
+
 		for i := range at[1:] {
-			require.NotEqual(e, at[i], at[i+1], "tried again without a wait")
+			require.NotEqual(e, at[i], at[i+1], "retried without backoff")
 		}
 	})
 }
 
-func TestAWorkerWithoutWorkLeavesTheRampByItself(t *testing.T) {
+func TestStoreBreaker_ClosesWhileIdle(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		e.send("m", `{"n":1}`)
 		w := e.start(worker.Config{})
@@ -194,7 +207,7 @@ func TestAWorkerWithoutWorkLeavesTheRampByItself(t *testing.T) {
 		e.store.Down(&worker.UnavailableError{Cause: errors.New("down")})
 		e.await(5*time.Minute, "open", func() bool { return w.Health().Breaker == "open" })
 		e.store.Up()
-		e.await(5*time.Minute, "closed again, with nothing to try", func() bool { return w.Health().Breaker == "closed" })
-		e.end(w)
+		e.await(5*time.Minute, "closed without traffic", func() bool { return w.Health().Breaker == "closed" })
+		e.stop(w)
 	})
 }

@@ -21,9 +21,9 @@ import (
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-// azidentity writes the whole reply of an identity endpoint into its error. It is not parallel,
-// since the endpoint is named by the environment of the process.
-func TestNothingOfAnIdentityEndpointsReplyIsLogged(t *testing.T) {
+// azidentity includes the whole identity endpoint response in its error. The test sets environment
+// variables, so it cannot run in parallel.
+func TestBroker_RedactsIdentityResponse(t *testing.T) {
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		_, _ = io.WriteString(w, "line one\nplanted-s3cr3t\nline three")
@@ -36,6 +36,7 @@ func TestNothingOfAnIdentityEndpointsReplyIsLogged(t *testing.T) {
 		ClientOptions: azcore.ClientOptions{Retry: policy.RetryOptions{MaxRetries: -1}},
 	})
 	require.NoError(t, err)
+
 	env, err := testenv.New(testenv.Options{})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, env.Close()) }()
@@ -47,12 +48,15 @@ func TestNothingOfAnIdentityEndpointsReplyIsLogged(t *testing.T) {
 		})
 	}, "orders")
 
-	logs := &logBook{}
-	w, err := worker.New(worker.Config{Logger: slog.New(slog.NewJSONHandler(logs, nil))}, broker, storetest.NewMem(), worker.HandlerFunc(order))
+	logs := &logBuffer{}
+	w, err := worker.New(worker.Config{Logger: slog.New(slog.NewJSONHandler(logs, nil))}, broker, storetest.NewMem(),
+		worker.HandlerFunc(order))
 	require.NoError(t, err)
+
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- w.Run(ctx) }()
+
 	detail := func() string {
 		for _, p := range w.Health().Problems {
 			if p.Part == "broker" {
@@ -62,16 +66,18 @@ func TestNothingOfAnIdentityEndpointsReplyIsLogged(t *testing.T) {
 		return ""
 	}
 
-	require.Eventually(t, func() bool { return detail() != "" && detail() != "the broker has not answered yet" }, time.Minute, 10*time.Millisecond)
-	said := detail()
+	require.Eventually(t, func() bool { return detail() != "" && detail() != "the broker has not responded yet" },
+		time.Minute, 10*time.Millisecond)
+	problem := detail()
 	rec := httptest.NewRecorder()
 	w.HealthHandler().ServeHTTP(rec, httptest.NewRequest(http.MethodGet, "/readyz", nil))
 	stop()
 	require.NoError(t, <-done)
-	require.Contains(t, said, "cannot acquire a token")
-	require.Contains(t, said, "503")
-	require.NotContains(t, said, "Data Receiver", "a role is not the cause")
-	for _, text := range []string{said, rec.Body.String(), logs.String()} {
+	require.Contains(t, problem, "cannot acquire a token")
+	require.Contains(t, problem, "503")
+	require.NotContains(t, problem, "Data Receiver", "a role is not the cause")
+
+	for _, text := range []string{problem, rec.Body.String(), logs.String()} {
 		require.NotContains(t, text, "s3cr3t")
 		require.NotContains(t, text, "line one")
 	}

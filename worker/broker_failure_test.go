@@ -1,9 +1,7 @@
 package worker_test
 
 import (
-	"context"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,8 +15,10 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-func TestAReceiverThatIsBeyondRepairIsReplaced(t *testing.T) {
-	for _, condition := range []string{"com.microsoft:server-busy", "com.microsoft:timeout", "com.microsoft:operation-cancelled"} {
+func TestReceiver_ReplacedAfterUnrecoverableDetach(t *testing.T) {
+	for _, condition := range []string{
+		"com.microsoft:server-busy", "com.microsoft:timeout", "com.microsoft:operation-cancelled",
+	} {
 		t.Run(condition, func(t *testing.T) {
 			bubble(t, servicebus.Queue{}, func(e *env) {
 				w := e.start(worker.Config{})
@@ -26,29 +26,31 @@ func TestAReceiverThatIsBeyondRepairIsReplaced(t *testing.T) {
 				n, err := e.broker.Detach("orders", servicebus.Receivers, condition)
 				require.NoError(e, err)
 				require.Equal(e, 1, n)
+
 				start := time.Now()
 				e.sendOrders("o-", 10)
 				e.await(30*time.Second, "drained", e.drained)
+
 				require.Less(e, time.Since(start), 30*time.Second, "throughput is back")
 				require.Len(e, e.logs.lines("receiver_replaced"), 1)
 				require.Equal(e, 1, e.broker.Connections(), "the old connection is closed")
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-func TestABrokerThatFlapsIsNotHammered(t *testing.T) {
+func TestReceiver_BacksOffWhenAttachFails(t *testing.T) {
 	tests := []struct {
 		name  string
 		fault fault.Action
 		part  string
 	}{
-		{"every attach is detached at once", fault.DetachLink("amqp:link:detach-forced"), "broker"},
-		{"every attach closes the connection", fault.Action{Kind: fault.CloseConnection, Condition: "amqp:connection:forced"}, "broker"},
-		{"every attach is refused as busy", fault.Reject("com.microsoft:server-busy"), "broker"},
-		{"every attach cuts the connection", fault.DropReply(), "broker"},
-		{"no attach is answered", fault.Action{Kind: fault.Silence}, "broker"},
+		{"link detached", fault.DetachLink("amqp:link:detach-forced"), "broker"},
+		{"connection closed", fault.Action{Kind: fault.CloseConnection, Condition: "amqp:connection:forced"}, "broker"},
+		{"server busy", fault.Reject("com.microsoft:server-busy"), "broker"},
+		{"connection dropped", fault.DropReply(), "broker"},
+		{"no response", fault.Action{Kind: fault.Silence}, "broker"},
 		{"the queue needs sessions", fault.Reject("amqp:not-allowed"), "broker"},
 		{"the entity has too many receivers", fault.Reject("amqp:resource-limit-exceeded"), "broker"},
 	}
@@ -57,44 +59,36 @@ func TestABrokerThatFlapsIsNotHammered(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{}, func(e *env) {
 				e.faults.Add(fault.On(history.Attach).Always().Before(tt.fault))
-				e.sendOrdersQuietly(10)
+				e.enqueueOrders(10)
 				w := e.start(worker.Config{})
 				time.Sleep(time.Hour)
-				require.Contains(e, parts(w.Health()), tt.part)
-				require.Equal(e, 200, ready(w, "/livez"))
-				require.Len(e, e.logs.lines("not_ready"), 1, "one line for one incident")
+
+				require.Contains(e, unreadyParts(w.Health()), tt.part)
+				require.Equal(e, 200, probeStatus(w, "/livez"))
+				require.Len(e, e.logs.lines("not_ready"), 1, "one log line per incident")
 				require.LessOrEqual(e, len(e.logs.lines("receiver_replaced")), 1)
-				attaches := e.history.Count(func(ev history.Event) bool { return ev.Op == history.Attach || ev.Op == history.Connect })
-				require.Less(e, attaches, 5000, "an hour of it costs little")
+
+				attaches := e.history.Count(func(ev history.Event) bool {
+					return ev.Op == history.Attach || ev.Op == history.Connect
+				})
+				require.Less(e, attaches, 5000, "reconnects must back off")
+
 				e.faults.Clear()
 				e.await(3*time.Minute, "drained", e.drained)
 				e.await(3*time.Minute, "ready", func() bool { return w.Health().Ready })
+
 				require.Equal(e, 10, e.mem.Len())
 				require.Equal(e, 1, e.maxDeliveries())
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-// sendOrdersQuietly puts orders into the queue without a client, for a broker that no client can
-// reach.
-func (e *env) sendOrdersQuietly(n int) {
-	e.Helper()
-	for i := range n {
-		id := fmt.Sprintf("q-%d", i)
-		sendRaw(e, e.broker, id, fmt.Sprintf(`{"orderId":%q}`, id))
-	}
-}
-
-func sendRaw(t require.TestingT, b *servicebus.Broker, id, body string) {
-	_, err := b.Send("orders", servicebus.Message{Properties: &servicebus.Properties{MessageID: id}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte(body)}})
-	require.NoError(t, err)
-}
-
-func TestADisabledQueueIsWaitedFor(t *testing.T) {
+func TestReceiver_WaitsForUnavailableQueue(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
+
 	tests := []struct {
 		name    string
 		off, on func(e *env) error
@@ -102,16 +96,24 @@ func TestADisabledQueueIsWaitedFor(t *testing.T) {
 	}{
 		{"disabled", func(e *env) error { return e.broker.SetStatus("orders", servicebus.Disabled) },
 			func(e *env) error { return e.broker.SetStatus("orders", servicebus.Active) }, "disabled"},
-		{"disabled for receiving", func(e *env) error { return e.broker.SetStatus("orders", servicebus.ReceiveDisabled) },
-			func(e *env) error { return e.broker.SetStatus("orders", servicebus.Active) }, "disabled"},
-		{"without the right to listen", func(e *env) error { return e.broker.SetRights("orders", servicebus.Send) },
-			func(e *env) error { return e.broker.SetRights("orders", servicebus.Manage) }, "Azure Service Bus Data Receiver"},
-		{"with tokens that are refused", func(e *env) error {
+		{
+			"disabled for receiving",
+			func(e *env) error { return e.broker.SetStatus("orders", servicebus.ReceiveDisabled) },
+			func(e *env) error { return e.broker.SetStatus("orders", servicebus.Active) },
+			"disabled",
+		},
+		{
+			"no Listen permission",
+			func(e *env) error { return e.broker.SetRights("orders", servicebus.Send) },
+			func(e *env) error { return e.broker.SetRights("orders", servicebus.Manage) },
+			"Azure Service Bus Data Receiver",
+		},
+		{"token rejected", func(e *env) error {
 			e.faults.Add(fault.On(history.PutToken).Always().Before(fault.Action{Kind: fault.Refuse, Status: 401}))
 			e.broker.DropConnections()
 			return nil
 		}, func(e *env) error { e.faults.Clear(); return nil }, "Azure Service Bus Data Receiver"},
-		{"that is not there", func(e *env) error {
+		{"queue not found", func(e *env) error {
 			e.faults.Add(fault.On(history.PutToken).Always().Before(fault.Action{Kind: fault.Refuse, Status: 404}))
 			e.broker.DropConnections()
 			return nil
@@ -122,7 +124,7 @@ func TestADisabledQueueIsWaitedFor(t *testing.T) {
 		for _, from := range []string{"from the start", "while running"} {
 			t.Run(tt.name+" "+from, func(t *testing.T) {
 				bubble(t, servicebus.Queue{}, func(e *env) {
-					e.sendOrdersQuietly(5)
+					e.enqueueOrders(5)
 					var w *running
 					if from == "from the start" {
 						require.NoError(e, tt.off(e))
@@ -134,27 +136,33 @@ func TestADisabledQueueIsWaitedFor(t *testing.T) {
 					}
 
 					time.Sleep(time.Hour)
-					require.Equal(e, 503, ready(w, "/readyz"))
-					require.Equal(e, 200, ready(w, "/livez"))
+					require.Equal(e, 503, probeStatus(w, "/readyz"))
+					require.Equal(e, 200, probeStatus(w, "/livez"))
+
 					lines := e.logs.lines("not_ready")
 					require.Len(e, lines, 1)
 					require.Contains(e, w.Health().Problems[0].Detail, tt.advice)
-					tries := e.history.Count(func(ev history.Event) bool { return ev.Op == history.Attach || ev.Op == history.PutToken })
+
+					tries := e.history.Count(func(ev history.Event) bool {
+						return ev.Op == history.Attach || ev.Op == history.PutToken
+					})
 					require.Less(e, tries, 5000)
+
 					require.NoError(e, tt.on(e))
 					e.await(3*time.Minute, "ready", func() bool { return w.Health().Ready })
 					e.sendOrders("later-", 5)
 					e.await(time.Minute, "drained", e.drained)
+
 					require.Equal(e, 10, e.mem.Len())
 					require.Equal(e, 1, e.maxDeliveries())
-					e.end(w)
+					e.stop(w)
 				})
 			})
 		}
 	}
 }
 
-func TestAMessageThatMakesTheClientPanicTakesNoOtherDown(t *testing.T) {
+func TestReceiver_IsolatesSDKPanic(t *testing.T) {
 	poison := map[string]servicebus.Map{
 		"an integer as dead-letter reason": {{Key: "DeadLetterReason", Value: int32(1)}},
 		"a boolean as description":         {{Key: "DeadLetterErrorDescription", Value: true}},
@@ -164,7 +172,7 @@ func TestAMessageThatMakesTheClientPanicTakesNoOtherDown(t *testing.T) {
 	for name, properties := range poison {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{MaxDeliveryCount: 4, LockDuration: 30 * time.Second}, func(e *env) {
-				e.sendOrdersQuietly(3)
+				e.enqueueOrders(3)
 				_, err := e.broker.Send("orders", servicebus.Message{
 					Properties:            &servicebus.Properties{MessageID: "poison"},
 					ApplicationProperties: properties,
@@ -178,25 +186,32 @@ func TestAMessageThatMakesTheClientPanicTakesNoOtherDown(t *testing.T) {
 				e.sendOrders("later-", 3)
 				e.await(10*time.Minute, "drained", e.drained)
 				require.Equal(e, 6, e.mem.Len())
+
 				dead := e.deadLetters()
 				require.Len(e, dead, 1)
-				require.Equal(e, reason.MaxDeliveryCountExceeded, dead[0].DeadLetterReason, "the broker dead-letters what no client can read")
+				require.Equal(e, reason.MaxDeliveryCountExceeded, dead[0].DeadLetterReason,
+					"the broker dead-letters undecodable messages")
 				require.Positive(e, e.count(worker.EventReceivePanicked))
+
 				for id, n := range e.deliveries() {
 					if id != "poison" {
-						require.LessOrEqual(e, n, 2, "%s came down with the poison once at most", id)
+						require.LessOrEqual(e, n, 2, "%s may lose at most one delivery to the poison message", id)
 					}
 				}
 
 				e.await(3*time.Minute, "ready", func() bool { return w.Health().Ready })
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-func TestAnIdleReceiverIsDetachedAndNobodyMinds(t *testing.T) {
-	o := servicebus.Options{IdleLinkTimeout: 10 * time.Minute, Config: servicebus.Config{Queues: []servicebus.Queue{{}}}}
+func TestReceiver_RecoversFromIdleDetach(t *testing.T) {
+	o := servicebus.Options{
+		IdleLinkTimeout: 10 * time.Minute,
+		Config:          servicebus.Config{Queues: []servicebus.Queue{{}}},
+	}
+
 	bubbleWith(t, o, func(e *env) {
 		w := e.start(worker.Config{})
 		for i := range 10 {
@@ -204,16 +219,18 @@ func TestAnIdleReceiverIsDetachedAndNobodyMinds(t *testing.T) {
 			e.send(fmt.Sprintf("m-%d", i), `{"n":1}`)
 			e.await(10*time.Second, "drained", e.drained)
 		}
+
 		require.Equal(e, 1, e.maxDeliveries())
 		require.Equal(e, 10, e.mem.Len())
 		require.Empty(e, e.logs.lines("not_ready"))
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-func TestTokensAreRefreshedForDays(t *testing.T) {
+func TestReceiver_RefreshesTokens(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
+
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		w := e.start(worker.Config{})
 		for range 8 {
@@ -222,86 +239,14 @@ func TestTokensAreRefreshedForDays(t *testing.T) {
 			e.sendOrders(fmt.Sprintf("o-%d-", time.Now().Unix()), 3)
 			e.await(10*time.Second, "drained", e.drained)
 		}
+
 		require.Equal(e, 1, e.maxDeliveries())
 		require.LessOrEqual(e, e.broker.Connections(), 1)
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-func TestABrokerThatFallsSilentIsNoticed(t *testing.T) {
-	for _, mute := range []servicebus.Mute{servicebus.MuteAll, servicebus.MuteFrames} {
-		t.Run(fmt.Sprint(mute), func(t *testing.T) {
-			bubble(t, servicebus.Queue{}, func(e *env) {
-				w := e.start(worker.Config{})
-				e.await(time.Minute, "ready", func() bool { return w.Health().Ready })
-				e.broker.SetMute(mute)
-				e.sendOrdersQuietly(5)
-				e.await(30*time.Second, "not ready", func() bool { return !w.Health().Ready })
-				e.broker.SetMute(servicebus.Speaking)
-				e.await(5*time.Minute, "drained", e.drained)
-				e.await(5*time.Minute, "ready", func() bool { return w.Health().Ready })
-				require.Equal(e, 5, e.mem.Len())
-				require.LessOrEqual(e, e.maxDeliveries(), 3, "one into the silence, one when that lock ended a moment before it was noticed")
-				e.end(w)
-			})
-		})
-	}
-}
-
-func TestASilentConnectionOfAnIdleWorkerIsNoticedWithinHalfAMinute(t *testing.T) {
-	for _, idle := range []time.Duration{0, 7 * time.Second, 14 * time.Second, time.Hour} {
-		t.Run("after "+idle.String(), func(t *testing.T) {
-			bubble(t, servicebus.Queue{}, func(e *env) {
-				w := e.start(worker.Config{})
-				e.await(time.Minute, "ready", func() bool { return w.Health().Ready })
-				time.Sleep(idle)
-				require.True(e, w.Health().Ready)
-				e.broker.SetMute(servicebus.MuteFrames)
-				e.await(30*time.Second, "not ready", func() bool { return !w.Health().Ready })
-				require.Equal(e, 200, ready(w, "/livez"))
-				e.broker.SetMute(servicebus.Speaking)
-				e.await(time.Minute, "ready", func() bool { return w.Health().Ready })
-				e.end(w)
-			})
-		})
-	}
-}
-
-func TestASlowHandlerOfAnotherReplicaReplacesNoReceiver(t *testing.T) {
-	bubble(t, servicebus.Queue{}, func(e *env) {
-		e.handler = pausing(40 * time.Second)
-		busy := e.start(worker.Config{})
-		e.sendOrders("o-", 1)
-		e.await(10*time.Second, "received", func() bool { return len(e.seen(worker.EventReceived)) == 1 })
-		idle := e.start(worker.Config{})
-		e.await(2*time.Minute, "drained", e.drained)
-		require.Empty(e, e.logs.lines("receiver_replaced"))
-		e.end(busy)
-		e.end(idle)
-	})
-}
-
-func TestASlowHandlerOfItsOwnReplacesNoReceiver(t *testing.T) {
-	bubble(t, servicebus.Queue{}, func(e *env) {
-		slow := pausing(5 * time.Minute)
-		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
-			if strings.HasPrefix(m.MessageID, "first-") {
-				return order(ctx, m)
-			}
-			return slow.Handle(ctx, m)
-		})
-
-		w := e.start(worker.Config{HandlerTimeout: 10 * time.Minute, Concurrency: 2})
-		e.sendOrders("first-", 1)
-		e.await(time.Minute, "drained", e.drained)
-		e.sendOrders("slow-", 1)
-		e.await(6*time.Minute, "drained", e.drained)
-		require.Empty(e, e.logs.lines("receiver_replaced"), "what waits is in process here")
-		e.end(w)
-	})
-}
-
-func TestATrickleIsProcessedAtOnce(t *testing.T) {
+func TestReceiver_DoesNotWaitForFullBatch(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		w := e.start(worker.Config{})
 		e.await(time.Minute, "ready", func() bool { return w.Health().Ready })
@@ -309,11 +254,13 @@ func TestATrickleIsProcessedAtOnce(t *testing.T) {
 			e.send(fmt.Sprintf("m-%d", i), `{"n":1}`)
 			time.Sleep(time.Second)
 		}
+
 		for _, ev := range e.seen(worker.EventReceived) {
 			require.Less(e, ev.Lag, 2*time.Second)
 		}
+
 		require.Equal(e, 60, e.mem.Len())
 		require.Equal(e, 1, e.maxDeliveries())
-		e.end(w)
+		e.stop(w)
 	})
 }

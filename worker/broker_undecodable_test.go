@@ -17,8 +17,8 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// A .NET sender makes such properties of decimal and char.
-func TestAMessageThatTheClientCannotReadTakesNoOtherDown(t *testing.T) {
+// .NET senders produce these AMQP types from decimal and char values.
+func TestReceiver_IsolatesUndecodableMessage(t *testing.T) {
 	tests := []struct {
 		name     string
 		property any
@@ -55,39 +55,44 @@ func TestAMessageThatTheClientCannotReadTakesNoOtherDown(t *testing.T) {
 				e.sendOrders("later-", 5)
 				e.await(10*time.Second, "later ones stored", func() bool { return e.mem.Len() == tt.before+45 })
 				e.await(5*time.Minute, "drained", e.drained)
+
 				dead := e.deadLetters()
 				require.Len(e, dead, 1)
 				require.Equal(e, "poison", dead[0].Key)
-				require.Equal(e, reason.MaxDeliveryCountExceeded, dead[0].DeadLetterReason, "the broker dead-letters what no client can read")
+				require.Equal(e, reason.MaxDeliveryCountExceeded, dead[0].DeadLetterReason,
+					"the broker dead-letters undecodable messages")
+
 				for id, n := range e.deliveries() {
 					if id != "poison" {
-						require.LessOrEqual(e, n, 4, "%s came down with the poison until that was isolated", id)
+						require.LessOrEqual(e, n, 4, "%s lost too many deliveries to the poison message", id)
 					}
 				}
 
-				require.Len(e, e.logs.lines("receive_unreadable"), 1, "one line for one incident")
+				require.Len(e, e.logs.lines("receive_unreadable"), 1, "one log line per incident")
 				require.LessOrEqual(e, len(e.logs.lines("not_ready")), 1)
 				require.True(e, w.Health().Ready)
 				time.Sleep(time.Hour)
 				require.True(e, w.Health().Ready)
 				require.Len(e, e.logs.lines("receive_unreadable"), 1)
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-func TestAQueueThatCannotBeLookedAtIsReceivedFromAllTheSame(t *testing.T) {
+func TestReceiver_ContinuesWhenPeekHangs(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
+
 	for _, from := range []int{0, 1} {
-		t.Run(fmt.Sprintf("after %d looks", from), func(t *testing.T) {
+		t.Run(fmt.Sprintf("after %d peeks", from), func(t *testing.T) {
 			bubble(t, servicebus.Queue{}, func(e *env) {
-				looks := 0
+				peeks := 0
 				b := &fakeBroker{open: func(int) *fakeReceiver {
 					return &fakeReceiver{
 						peek: func(ctx context.Context) ([]*azservicebus.ReceivedMessage, error) {
-							if looks++; looks <= from {
+							peeks++
+							if peeks <= from {
 								return nil, nil
 							}
 							<-ctx.Done()
@@ -99,7 +104,7 @@ func TestAQueueThatCannotBeLookedAtIsReceivedFromAllTheSame(t *testing.T) {
 					}
 				}}
 
-				w := e.startOver(worker.Config{}, b)
+				w := e.startWithBroker(worker.Config{}, b)
 				for i := range 120 {
 					time.Sleep(time.Minute)
 					require.True(e, w.Health().Ready)
@@ -111,20 +116,22 @@ func TestAQueueThatCannotBeLookedAtIsReceivedFromAllTheSame(t *testing.T) {
 				e.await(time.Minute, "all stored", func() bool { return e.mem.Len() == 120 })
 				require.Equal(e, 1, b.opens())
 				require.Len(e, e.logs.lines("receive_unreadable"), 1)
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-func TestOneLookThatFailsProvesNothing(t *testing.T) {
+func TestReceiver_ToleratesSinglePeekFailure(t *testing.T) {
 	t.Parallel()
+
 	bubble(t, servicebus.Queue{}, func(e *env) {
-		looks := 0
+		peeks := 0
 		b := &fakeBroker{open: func(int) *fakeReceiver {
 			return &fakeReceiver{
 				peek: func(ctx context.Context) ([]*azservicebus.ReceivedMessage, error) {
-					if looks++; looks%4 != 0 {
+					peeks++
+					if peeks%4 != 0 {
 						return nil, nil
 					}
 					<-ctx.Done()
@@ -136,7 +143,7 @@ func TestOneLookThatFailsProvesNothing(t *testing.T) {
 			}
 		}}
 
-		w := e.startOver(worker.Config{}, b)
+		w := e.startWithBroker(worker.Config{}, b)
 		for i := range 600 {
 			time.Sleep(10 * time.Second)
 			require.True(e, w.Health().Ready)
@@ -147,19 +154,20 @@ func TestOneLookThatFailsProvesNothing(t *testing.T) {
 
 		require.Empty(e, e.logs.lines("receive_unreadable"))
 		require.Equal(e, 1, b.opens())
-		e.end(w)
-		require.Greater(e, looks, 50)
+		e.stop(w)
+		require.Greater(e, peeks, 50)
 	})
 }
 
-func TestABrokerThatDiesWhileNothingIsReceivedShows(t *testing.T) {
+func TestHealth_DetectsBrokerOutageWhilePaused(t *testing.T) {
 	t.Parallel()
+
 	tests := []struct {
 		name   string
 		outage bool
 		parts  []string
 	}{
-		{"every slot has a message in a long handler", false, []string{"broker"}},
+		{"all slots are busy", false, []string{"broker"}},
 		{"the store is down, and its messages are held", true, []string{"broker", "store"}},
 	}
 
@@ -171,7 +179,8 @@ func TestABrokerThatDiesWhileNothingIsReceivedShows(t *testing.T) {
 					e.handler = pausing(40 * time.Minute)
 				}
 
-				w := e.startOver(worker.Config{Concurrency: 3, HandlerTimeout: time.Hour}, worker.NewBroker(g.client, "orders"))
+				w := e.startWithBroker(worker.Config{Concurrency: 3, HandlerTimeout: time.Hour},
+					worker.NewBroker(g.client, "orders"))
 				e.await(time.Minute, "ready", func() bool { return w.Health().Ready })
 				if tt.outage {
 					e.store.Down(&worker.UnavailableError{Cause: errors.New("down")})
@@ -179,38 +188,43 @@ func TestABrokerThatDiesWhileNothingIsReceivedShows(t *testing.T) {
 
 				e.sendOrders("o-", 6)
 				time.Sleep(5 * time.Minute)
-				require.NotContains(e, parts(w.Health()), "broker")
+				require.NotContains(e, unreadyParts(w.Health()), "broker")
+
 				g.shut.Store(true)
 				e.broker.DropConnections()
 				time.Sleep(90 * time.Second)
-				require.Equal(e, tt.parts, parts(w.Health()))
+				require.Equal(e, tt.parts, unreadyParts(w.Health()))
+
 				time.Sleep(10 * time.Minute)
-				require.Equal(e, tt.parts, parts(w.Health()), "and stays so")
-				require.Len(e, e.logs.lines("not_ready"), len(tt.parts), "one line for each incident")
+				require.Equal(e, tt.parts, unreadyParts(w.Health()), "still not ready")
+				require.Len(e, e.logs.lines("not_ready"), len(tt.parts), "one log line per incident")
+
 				g.shut.Store(false)
 				time.Sleep(time.Minute)
-				require.NotContains(e, parts(w.Health()), "broker", "and ends without a message")
+				require.NotContains(e, unreadyParts(w.Health()), "broker", "recovery needs no new message")
+
 				e.store.Up()
 				e.await(3*time.Hour, "drained", e.drained)
 				require.Equal(e, 6, e.mem.Len())
 				require.Empty(e, e.deadLetters())
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-func TestAGoodLookDoesNotLiftTheIsolationOfAMessageThatPanics(t *testing.T) {
+func TestReceiver_PeekDoesNotEndPanicIsolation(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		const lock = 30 * time.Second
-		looks := 0
+		peeks := 0
 		var panicked time.Time
-		var asked []int // for, in each call while the message that panics may come again
+		var batchSizes []int // requested while the poison message can be redelivered
 		b := &fakeBroker{}
 		b.open = func(int) *fakeReceiver {
 			return &fakeReceiver{
 				peek: func(ctx context.Context) ([]*azservicebus.ReceivedMessage, error) {
-					if looks++; looks > 1 {
+					peeks++
+					if peeks > 1 {
 						return nil, nil
 					}
 					<-ctx.Done()
@@ -224,20 +238,48 @@ func TestAGoodLookDoesNotLiftTheIsolationOfAMessageThatPanics(t *testing.T) {
 						panicked = time.Now()
 						panic("interface conversion")
 					}
+
 					if time.Since(panicked) < 2*lock {
-						asked = append(asked, n)
+						batchSizes = append(batchSizes, n)
 					}
+
 					time.Sleep(time.Second)
 					return []*azservicebus.ReceivedMessage{fakeMessage(fmt.Sprint(time.Now()), `{"n":1}`)}, nil
 				},
 			}
 		}
 
-		w := e.startOver(worker.Config{LockDuration: lock}, b)
+		w := e.startWithBroker(worker.Config{LockDuration: lock}, b)
 		time.Sleep(2 * time.Minute)
-		e.end(w)
-		require.Greater(e, looks, 1, "the queue was looked at again")
-		require.NotEmpty(e, asked)
-		require.Equal(e, 1, slices.Max(asked), "%v", asked)
+		e.stop(w)
+		require.Greater(e, peeks, 1, "a later peek succeeded")
+		require.NotEmpty(e, batchSizes)
+		require.Equal(e, 1, slices.Max(batchSizes), "%v", batchSizes)
 	})
+}
+
+func TestReceiver_IsolatesTwoUndecodableMessages(t *testing.T) {
+	for run := range 30 {
+		t.Run(fmt.Sprint(run), func(t *testing.T) {
+			bubble(t, servicebus.Queue{MaxDeliveryCount: 3, LockDuration: 5 * time.Second}, func(e *env) {
+				for i := range 40 {
+					if i == run || i == (run*7+11)%40 {
+						_, err := e.broker.Send("orders", servicebus.Message{
+							Properties:            &servicebus.Properties{MessageID: fmt.Sprint("undecodable", i)},
+							ApplicationProperties: servicebus.Map{{Key: "price", Value: servicebus.Decimal128{1}}},
+							BodyKind:              servicebus.BodyData,
+							Data:                  [][]byte{[]byte(`{}`)},
+						})
+						require.NoError(e, err)
+					}
+					e.enqueue(fmt.Sprint("good", i), 1)
+				}
+
+				e.start(worker.Config{MaxDeliveryCount: 3, LockDuration: 5 * time.Second})
+				e.await(10*time.Minute, "drained", e.drained)
+				require.Equal(e, 40, e.mem.Len())
+				require.Equal(e, 2, e.counts().DeadLettered)
+			})
+		})
+	}
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-func TestABrokerThatRefusesConnectionsShowsWithinTenSeconds(t *testing.T) {
+func TestHealth_ReportsRefusedConnections(t *testing.T) {
 	tests := []struct {
 		name    string
 		atStart bool
 		handle  worker.HandlerFunc
 	}{
 		{"from the start", true, nil},
-		{"under an idle worker", false, nil},
-		{"under a worker with messages in work", false, pausing(3 * time.Minute)},
+		{"while idle", false, nil},
+		{"with messages in flight", false, pausing(3 * time.Minute)},
 	}
 
 	for _, tt := range tests {
@@ -30,9 +30,9 @@ func TestABrokerThatRefusesConnectionsShowsWithinTenSeconds(t *testing.T) {
 				}
 
 				g.shut.Store(tt.atStart)
-				start := e.startOver
+				start := e.startWithBroker
 				if !tt.atStart {
-					start = e.startProvenOver
+					start = e.startWarmWithBroker
 				}
 
 				w := start(worker.Config{HandlerTimeout: 5 * time.Minute}, worker.NewBroker(g.client, "orders"))
@@ -45,20 +45,23 @@ func TestABrokerThatRefusesConnectionsShowsWithinTenSeconds(t *testing.T) {
 				}
 
 				time.Sleep(10 * time.Second)
-				require.Equal(e, 503, ready(w, "/readyz"))
-				require.Equal(e, []string{"broker"}, parts(w.Health()))
+				require.Equal(e, 503, probeStatus(w, "/readyz"))
+				require.Equal(e, []string{"broker"}, unreadyParts(w.Health()))
+
 				lines := e.logs.lines("not_ready")
 				require.Len(e, lines, 1)
 				require.Contains(e, lines[0]["detail"], "cannot be reached")
 				require.NotContains(e, lines[0]["detail"], "lost")
+
 				time.Sleep(20 * time.Minute)
-				require.Equal(e, []string{"broker"}, parts(w.Health()), "and stays so")
-				require.Len(e, e.logs.lines("not_ready"), 1, "one line for one incident")
+				require.Equal(e, []string{"broker"}, unreadyParts(w.Health()), "still not ready")
+				require.Len(e, e.logs.lines("not_ready"), 1, "one log line per incident")
+
 				g.shut.Store(false)
 				e.await(time.Minute, "ready again", func() bool { return w.Health().Ready })
 				e.await(10*time.Minute, "drained", e.drained)
 				require.Len(e, e.logs.lines("not_ready"), 1)
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}

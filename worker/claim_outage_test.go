@@ -13,24 +13,24 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// asking is a handler whose provider is asked about earlier attempts, too.
-type asking struct {
+// reconcilingProvider adds a Reconciler that fails while the provider is down.
+type reconcilingProvider struct {
 	*provider
-	asked *atomic.Int64
+	lookups *atomic.Int64
 }
 
 // Reconcile implements [worker.Reconciler].
-func (a asking) Reconcile(context.Context, worker.Message) (worker.Reconciliation, error) {
-	a.asked.Add(1)
+func (a reconcilingProvider) Reconcile(context.Context, worker.Message) (worker.Reconciliation, error) {
+	a.lookups.Add(1)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.away {
+	if a.down {
 		return worker.Unknown(), errors.New("payment provider: 503")
 	}
 	return worker.NotDone(), nil
 }
 
-// inDoubt makes each failure of a handler one that may have had an effect.
+// inDoubt marks every error from h as in doubt.
 func inDoubt(h worker.Handler) worker.Handler {
 	return worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 		effects, err := h.Handle(ctx, m)
@@ -41,40 +41,47 @@ func inDoubt(h worker.Handler) worker.Handler {
 	})
 }
 
-// TestClaim_DownstreamOutage sends every message twice while their
-// provider is away.
+// Every message is sent twice during the outage.
 func TestClaim_DownstreamOutage(t *testing.T) {
 	const messages = 40
 	for _, tt := range []struct {
 		name    string
-		handler func(p *provider, asked *atomic.Int64) worker.Handler
-		dead    int // at most
+		handler func(p *provider, lookups *atomic.Int64) worker.Handler
+		maxDead int
 	}{
-		{"errors say that nothing happened", func(p *provider, _ *atomic.Int64) worker.Handler { return p }, 0},
-		{"errors leave a doubt that the provider can resolve", func(p *provider, asked *atomic.Int64) worker.Handler {
+		{"definite failures", func(p *provider, _ *atomic.Int64) worker.Handler { return p }, 0},
+		{"in doubt with a reconciler", func(p *provider, lookups *atomic.Int64) worker.Handler {
 			return struct {
 				worker.Handler
 				worker.Reconciler
-			}{inDoubt(p), asking{p, asked}}
+			}{inDoubt(p), reconcilingProvider{p, lookups}}
 		}, 0},
-		{"errors leave a doubt", func(p *provider, _ *atomic.Int64) worker.Handler { return inDoubt(p) }, messages},
+		{
+			"in doubt without a reconciler",
+			func(p *provider, _ *atomic.Int64) worker.Handler { return inDoubt(p) },
+			messages,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
-				p, asked := &provider{away: true}, &atomic.Int64{}
-				e.handler = tt.handler(p, asked)
-				c := patient(worker.Config{Concurrency: 4, Claim: worker.ClaimConfig{Lease: lease, OnExpired: worker.Intervene}})
+				p, lookups := &provider{down: true}, &atomic.Int64{}
+				e.handler = tt.handler(p, lookups)
+				c := withDefaultSpread(worker.Config{
+					Concurrency: 4,
+					Claim:       worker.ClaimConfig{Lease: lease, OnExpired: worker.Intervene},
+				})
+
 				w := e.start(c)
 				for range 2 {
 					e.sendOrders("o-", messages)
 				}
 
 				time.Sleep(30 * time.Minute)
-				require.Less(e, asked.Load(), int64(1000))
-				p.set(false)
+				require.Less(e, lookups.Load(), int64(1000))
+				p.setDown(false)
 				e.await(3*time.Hour, "drained", e.drained)
-				require.LessOrEqual(e, len(e.deadLetters()), tt.dead)
-				e.end(w)
+				require.LessOrEqual(e, len(e.deadLetters()), tt.maxDead)
+				e.stop(w)
 			})
 		})
 	}

@@ -16,13 +16,13 @@ import (
 
 const lease = 30 * time.Second
 
-// claimant is a pipeline with claims over a store in memory, and what its handler was told.
+// claimant is a handler that records its calls, with an in-memory store for its claims.
 type claimant struct {
 	*testing.T
-	mem   *storetest.Mem
-	runs  []worker.Message
-	next  func(context.Context, worker.Message) (worker.Effects, error) // nil stores an order
-	asked []worker.Message
+	mem        *storetest.Mem
+	runs       []worker.Message
+	next       func(context.Context, worker.Message) (worker.Effects, error) // nil stores an order
+	reconciled []worker.Message
 }
 
 // Handle implements [worker.Handler].
@@ -34,7 +34,7 @@ func (c *claimant) Handle(ctx context.Context, m worker.Message) (worker.Effects
 	return order(ctx, m)
 }
 
-// reconciling is a claimant that can look what became of an earlier attempt.
+// reconciling adds a Reconciler to a claimant.
 type reconciling struct {
 	*claimant
 	found func(context.Context, worker.Message) (worker.Reconciliation, error)
@@ -42,14 +42,17 @@ type reconciling struct {
 
 // Reconcile implements [worker.Reconciler].
 func (r reconciling) Reconcile(ctx context.Context, m worker.Message) (worker.Reconciliation, error) {
-	r.asked = append(r.asked, m)
+	r.reconciled = append(r.reconciled, m)
 	return r.found(ctx, m)
 }
 
-// pipeline is one attempt at messages: another process, as far as the store can tell.
+// pipeline returns a new pipeline, which the store sees as another process.
 func (c *claimant) pipeline(h worker.Handler, policy worker.ClaimPolicy) *worker.Pipeline {
 	c.Helper()
-	p, err := worker.NewPipeline(worker.Config{Claim: worker.ClaimConfig{Lease: lease, OnExpired: policy}, HandlerTimeout: 10 * time.Minute}, c.mem, h)
+	p, err := worker.NewPipeline(worker.Config{
+		Claim:          worker.ClaimConfig{Lease: lease, OnExpired: policy},
+		HandlerTimeout: 10 * time.Minute,
+	}, c.mem, h)
 	require.NoError(c, err)
 	return p
 }
@@ -59,14 +62,15 @@ func (c *claimant) process(body string, policy worker.ClaimPolicy) worker.Result
 	return c.pipeline(c, policy).Process(c.Context(), received("m", body))
 }
 
-// dies makes a claim as an attempt does that dies then.
-func (c *claimant) dies(body string) {
+// crash leaves a claim in doubt, as a crashed attempt would.
+func (c *claimant) crash(body string) {
 	c.Helper()
 	next := c.next
 	c.next = func(context.Context, worker.Message) (worker.Effects, error) { panic("killed") }
 	r := c.process(body, worker.TakeOver)
 	require.Equal(c, worker.CauseHandlerPanic, r.Cause)
-	c.next, c.runs = next, nil
+	c.next = next
+	c.runs = nil
 }
 
 func claiming(t *testing.T, f func(c *claimant)) {
@@ -82,29 +86,35 @@ func TestClaim_CostsOneWrite(t *testing.T) {
 		require.Equal(t, plain.Calls+1, r.Calls)
 		require.Equal(t, 1, c.runs[0].Claim.Attempt)
 		require.False(t, c.runs[0].Claim.Previous)
+
 		again := c.process(`{"n":1.0}`, worker.TakeOver)
 		require.Equal(t, worker.Duplicate, again.Judgement)
 		require.Equal(t, worker.CauseConflict, c.process(`{"n":2}`, worker.Intervene).Cause)
-		require.Len(t, c.runs, 1, "a message that was processed does not run its handler")
+		require.Len(t, c.runs, 1, "a committed message does not run the handler")
 	})
 }
 
 func TestClaim_DoubtByHandlerResult(t *testing.T) {
-	lost := errors.New("the answer was lost")
+	lost := errors.New("the response was lost")
 	for _, tt := range []struct {
 		name  string
 		next  func(context.Context, worker.Message) (worker.Effects, error)
 		cause worker.Cause
 		doubt bool
 	}{
-		{"an error", func(context.Context, worker.Message) (worker.Effects, error) { return worker.Effects{}, lost }, worker.CauseHandlerError, false},
+		{
+			"an error",
+			func(context.Context, worker.Message) (worker.Effects, error) { return worker.Effects{}, lost },
+			worker.CauseHandlerError,
+			false,
+		},
 		{"an error in doubt", func(context.Context, worker.Message) (worker.Effects, error) {
 			return worker.Effects{}, worker.InDoubt(lost)
 		}, worker.CauseHandlerError, true},
-		{"a later retry", func(context.Context, worker.Message) (worker.Effects, error) {
+		{"RetryAfter", func(context.Context, worker.Message) (worker.Effects, error) {
 			return worker.Effects{}, worker.RetryAfter(time.Second, lost)
 		}, worker.CauseRetryLater, false},
-		{"a later retry in doubt", func(context.Context, worker.Message) (worker.Effects, error) {
+		{"RetryAfter in doubt", func(context.Context, worker.Message) (worker.Effects, error) {
 			return worker.Effects{}, worker.RetryAfter(time.Second, worker.InDoubt(lost))
 		}, worker.CauseRetryLater, true},
 		{"a rejection", func(context.Context, worker.Message) (worker.Effects, error) {
@@ -113,9 +123,21 @@ func TestClaim_DoubtByHandlerResult(t *testing.T) {
 		{"a rejection in doubt", func(context.Context, worker.Message) (worker.Effects, error) {
 			return worker.Effects{}, worker.Reject("No", worker.InDoubt(lost))
 		}, worker.CauseRejected, true},
-		{"ignoring it", func(context.Context, worker.Message) (worker.Effects, error) { return worker.Ignore("NotOurs"), nil }, worker.CauseIgnored, false},
-		{"a panic", func(context.Context, worker.Message) (worker.Effects, error) { panic(lost) }, worker.CauseHandlerPanic, true},
-		{"its timeout", func(ctx context.Context, _ worker.Message) (worker.Effects, error) {
+		{
+			"Ignore",
+			func(context.Context, worker.Message) (worker.Effects, error) {
+				return worker.Ignore("NotOurs"), nil
+			},
+			worker.CauseIgnored,
+			false,
+		},
+		{
+			"a panic",
+			func(context.Context, worker.Message) (worker.Effects, error) { panic(lost) },
+			worker.CauseHandlerPanic,
+			true,
+		},
+		{"a timeout", func(ctx context.Context, _ worker.Message) (worker.Effects, error) {
 			<-ctx.Done()
 			return worker.Effects{}, ctx.Err()
 		}, worker.CauseHandlerTimeout, true},
@@ -141,7 +163,7 @@ func TestClaim_DoubtByHandlerResult(t *testing.T) {
 				c.next = nil
 				r := c.process(`{"n":1}`, worker.TakeOver)
 				require.Equal(t, worker.Created, r.Judgement)
-				require.Equal(t, 2, c.runs[1].Claim.Attempt, "the number never goes down")
+				require.Equal(t, 2, c.runs[1].Claim.Attempt, "attempt numbers only increase")
 				require.Equal(t, tt.doubt, c.runs[1].Claim.Previous)
 			})
 
@@ -149,7 +171,7 @@ func TestClaim_DoubtByHandlerResult(t *testing.T) {
 				c.next = tt.next
 				r := c.process(`{"n":1}`, worker.Intervene)
 				if tt.doubt && tt.cause != worker.CauseRejected && tt.cause != worker.CauseInvalidEffects {
-					require.Equal(t, worker.CauseClaimExpired, r.Cause, "a person is to find out")
+					require.Equal(t, worker.CauseClaimExpired, r.Cause, "an operator must resolve the claim")
 					require.Equal(t, reason.ClaimExpired, r.Reason)
 					require.Contains(t, r.Detail, "resolve the claim")
 				} else {
@@ -171,12 +193,14 @@ func TestClaim_DoubtByHandlerResult(t *testing.T) {
 
 func TestClaim_DoubtSurvivesLaterError(t *testing.T) {
 	claiming(t, func(c *claimant) {
-		c.dies(`{"n":1}`)
+		c.crash(`{"n":1}`)
 		c.next = func(context.Context, worker.Message) (worker.Effects, error) {
 			return worker.Effects{}, errors.New("declined")
 		}
 		require.Equal(t, worker.CauseHandlerError, c.process(`{"n":1}`, worker.TakeOver).Cause)
-		require.Equal(t, worker.CauseClaimExpired, c.process(`{"n":1}`, worker.Intervene).Cause, "the second attempt knows nothing of the first")
+		require.Equal(t, worker.CauseClaimExpired, c.process(`{"n":1}`, worker.Intervene).Cause,
+			"the first attempt is still in doubt")
+
 		c.next = nil
 		c.process(`{"n":1}`, worker.TakeOver)
 		require.Equal(t, 3, c.runs[1].Claim.Attempt)
@@ -192,22 +216,37 @@ func TestReconciler_PrecedesTakeover(t *testing.T) {
 			err   error
 			check func(c *claimant, r worker.Result)
 		}{
-			{"done", worker.Done(worker.Effects{Outcome: []byte(`{"charge":"ch_1"}`)}), nil, func(c *claimant, r worker.Result) {
-				require.Equal(c, worker.Created, r.Judgement)
-				require.Empty(c, c.runs)
-				record, err := c.mem.Find(c.Context(), "", "m")
-				require.NoError(c, err)
-				require.JSONEq(c, `{"charge":"ch_1"}`, string(record.Outcome))
-				require.False(c, record.Stale)
-				require.Equal(c, worker.Duplicate, c.process(`{"n":1}`, policy).Judgement)
-			}},
-			{"done, with documents", worker.Done(worker.Create(worker.Document{Type: "order", Content: []byte(`{"n":1}`)})), nil, func(c *claimant, r worker.Result) {
-				require.Equal(c, worker.Created, r.Judgement)
-				require.Len(c, c.mem.Documents("m"), 1)
-			}},
-			{"done, with documents that cannot be stored", worker.Done(worker.Create(worker.Document{})), nil, func(c *claimant, r worker.Result) {
-				require.Equal(c, worker.CauseInvalidEffects, r.Cause)
-			}},
+			{
+				"done",
+				worker.Done(worker.Effects{Outcome: []byte(`{"charge":"ch_1"}`)}),
+				nil,
+				func(c *claimant, r worker.Result) {
+					require.Equal(c, worker.Created, r.Judgement)
+					require.Empty(c, c.runs)
+					record, err := c.mem.Find(c.Context(), "", "m")
+					require.NoError(c, err)
+					require.JSONEq(c, `{"charge":"ch_1"}`, string(record.Outcome))
+					require.False(c, record.Stale)
+					require.Equal(c, worker.Duplicate, c.process(`{"n":1}`, policy).Judgement)
+				},
+			},
+			{
+				"done, with documents",
+				worker.Done(worker.Create(worker.Document{Type: "order", Content: []byte(`{"n":1}`)})),
+				nil,
+				func(c *claimant, r worker.Result) {
+					require.Equal(c, worker.Created, r.Judgement)
+					require.Len(c, c.mem.Documents("m"), 1)
+				},
+			},
+			{
+				"done, with documents that cannot be stored",
+				worker.Done(worker.Create(worker.Document{})),
+				nil,
+				func(c *claimant, r worker.Result) {
+					require.Equal(c, worker.CauseInvalidEffects, r.Cause)
+				},
+			},
 			{"not done", worker.NotDone(), nil, func(c *claimant, r worker.Result) {
 				require.Equal(c, worker.Created, r.Judgement)
 				require.Equal(c, 2, c.runs[0].Claim.Attempt)
@@ -217,18 +256,21 @@ func TestReconciler_PrecedesTakeover(t *testing.T) {
 				require.Equal(c, worker.CauseClaimExpired, r.Cause)
 				require.Empty(c, c.runs)
 			}},
-			{"an error", worker.Reconciliation{}, errors.New("no answer"), func(c *claimant, r worker.Result) {
+			{"an error", worker.Reconciliation{}, errors.New("no response"), func(c *claimant, r worker.Result) {
 				require.Equal(c, worker.CauseHandlerError, r.Cause)
 				require.Empty(c, c.runs)
 			}},
 		} {
 			t.Run(tt.name, func(t *testing.T) {
 				claiming(t, func(c *claimant) {
-					c.dies(`{"n":1}`)
-					h := reconciling{c, func(context.Context, worker.Message) (worker.Reconciliation, error) { return tt.found, tt.err }}
+					c.crash(`{"n":1}`)
+					h := reconciling{c, func(context.Context, worker.Message) (worker.Reconciliation, error) {
+						return tt.found, tt.err
+					}}
+
 					r := c.pipeline(h, policy).Process(c.Context(), received("m", `{"n":1}`))
-					require.Len(t, c.asked, 1)
-					require.Equal(t, "m~part.charge", c.asked[0].IdempotencyKey("charge"))
+					require.Len(t, c.reconciled, 1)
+					require.Equal(t, "m~part.charge", c.reconciled[0].IdempotencyKey("charge"))
 					tt.check(c, r)
 				})
 			})
@@ -238,15 +280,23 @@ func TestReconciler_PrecedesTakeover(t *testing.T) {
 
 func TestRoute_UsesReconcilerOfType(t *testing.T) {
 	claiming(t, func(c *claimant) {
-		c.dies(`{"type":"a"}`)
-		h := reconciling{c, func(context.Context, worker.Message) (worker.Reconciliation, error) { return worker.Unknown(), nil }}
+		c.crash(`{"type":"a"}`)
+		h := reconciling{c, func(context.Context, worker.Message) (worker.Reconciliation, error) {
+			return worker.Unknown(), nil
+		}}
+
 		router := worker.Route(worker.ByBody("/type"), map[string]worker.Handler{"a": h, "b": c}, worker.RejectUnknown)
-		require.Equal(t, worker.CauseClaimExpired, c.pipeline(router, worker.TakeOver).Process(c.Context(), received("m", `{"type":"a"}`)).Cause)
+		require.Equal(t, worker.CauseClaimExpired,
+			c.pipeline(router, worker.TakeOver).Process(c.Context(), received("m", `{"type":"a"}`)).Cause)
+
 		outer := worker.Route(worker.ByBody("/type"), map[string]worker.Handler{"a": router}, worker.RejectUnknown)
-		require.Equal(t, worker.CauseClaimExpired, c.pipeline(outer, worker.TakeOver).Process(c.Context(), received("m", `{"type":"a"}`)).Cause)
+		require.Equal(t, worker.CauseClaimExpired,
+			c.pipeline(outer, worker.TakeOver).Process(c.Context(), received("m", `{"type":"a"}`)).Cause)
+
 		router = worker.Route(worker.ByBody("/type"), map[string]worker.Handler{"a": c}, worker.RejectUnknown)
-		require.Equal(t, worker.Created, c.pipeline(router, worker.TakeOver).Process(c.Context(), received("m", `{"type":"a"}`)).Judgement)
-		require.Len(t, c.asked, 2)
+		require.Equal(t, worker.Created,
+			c.pipeline(router, worker.TakeOver).Process(c.Context(), received("m", `{"type":"a"}`)).Judgement)
+		require.Len(t, c.reconciled, 2)
 	})
 }
 
@@ -255,12 +305,15 @@ func TestClaim_RenewedDuringRun(t *testing.T) {
 		c.next = func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			for range 8 {
 				time.Sleep(lease / 2)
-				r := c.pipeline(worker.HandlerFunc(order), worker.TakeOver).Process(c.Context(), received("m", `{"n":1}`))
+				r := c.pipeline(worker.HandlerFunc(order), worker.TakeOver).
+					Process(c.Context(), received("m", `{"n":1}`))
 				require.Equal(t, worker.CauseInProgress, r.Cause)
 			}
+
 			time.Sleep(time.Second)
 			return order(ctx, m)
 		}
+
 		r := c.process(`{"n":1}`, worker.TakeOver)
 		require.Equal(t, worker.Created, r.Judgement)
 		require.Equal(t, 2+12, r.Calls, "a renewal for each third of the lease")
@@ -268,18 +321,25 @@ func TestClaim_RenewedDuringRun(t *testing.T) {
 }
 
 func TestClaim_TakeoverDiscardsResult(t *testing.T) {
-	for _, heeds := range []bool{true, false} {
+	for _, honoursContext := range []bool{true, false} {
 		claiming(t, func(c *claimant) {
 			var cause error
 			c.next = func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 				record, err := c.mem.Find(c.Context(), "", "m")
 				require.NoError(t, err)
-				taken := worker.Commit{Key: m.Key, DocumentID: "m", Attempt: "another", Fingerprint: m.Fingerprint,
-					Claim: &worker.ClaimRecord{Number: 2, Lease: lease, ETag: record.Claim.ETag}}
+				taken := worker.Commit{
+					Key:         m.Key,
+					DocumentID:  "m",
+					Attempt:     "another",
+					Fingerprint: m.Fingerprint,
+					Claim:       &worker.ClaimRecord{Number: 2, Lease: lease, ETag: record.Claim.ETag},
+				}
+
 				o, err := c.mem.Claim(c.Context(), taken)
 				require.NoError(t, err)
 				require.NotNil(t, o.Claim)
-				if heeds {
+
+				if honoursContext {
 					<-ctx.Done()
 					cause = context.Cause(ctx)
 					return worker.Effects{}, cause
@@ -291,28 +351,28 @@ func TestClaim_TakeoverDiscardsResult(t *testing.T) {
 			r := c.process(`{"n":1}`, worker.TakeOver)
 			require.Equal(t, worker.CauseInProgress, r.Cause)
 			require.Empty(t, c.mem.Documents("m"))
-			if heeds {
+			if honoursContext {
 				require.ErrorIs(t, cause, worker.ErrClaimLost)
 			}
 
 			record, err := c.mem.Find(c.Context(), "", "m")
 			require.NoError(t, err)
-			require.Equal(t, 2, record.Claim.Number, "the claim of the other is left alone")
+			require.Equal(t, 2, record.Claim.Number, "the new holder's claim is unchanged")
 			require.Equal(t, "another", record.Attempt)
 		})
 	}
 }
 
-// TestClaim_NotMistakenForCommit is a worker of the same program beside one with
-// claims, as while claims are switched on or off.
+// During a rollout, a replica without claims can meet another replica's claim.
 func TestClaim_NotMistakenForCommit(t *testing.T) {
 	claiming(t, func(c *claimant) {
 		plain := newPipeline(t, c.mem, nil)
 		c.next = func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			require.Equal(t, worker.CauseInProgress, plain.Process(c.Context(), received("m", `{"n":1}`)).Cause)
 			require.Equal(t, worker.CauseInProgress, plain.Preview(c.Context(), received("m", `{"n":1}`)).Cause)
-			return worker.Effects{}, worker.InDoubt(errors.New("no answer"))
+			return worker.Effects{}, worker.InDoubt(errors.New("no response"))
 		}
+
 		c.process(`{"n":1}`, worker.TakeOver)
 		r := plain.Process(c.Context(), received("m", `{"n":1}`))
 		require.Equal(t, worker.CauseUncertain, r.Cause, "another worker may take over, until the last delivery")
@@ -326,18 +386,23 @@ func TestClaim_NotMistakenForCommit(t *testing.T) {
 			return worker.Effects{}, errors.New("no")
 		}
 		c.process(`{"n":1}`, worker.TakeOver)
-		require.Equal(t, worker.Created, newPipeline(t, c.mem, nil).Process(c.Context(), received("m", `{"n":2}`)).Judgement, "a claim that was released is none")
+		require.Equal(t, worker.Created,
+			newPipeline(t, c.mem, nil).Process(c.Context(), received("m", `{"n":2}`)).Judgement,
+			"a released claim does not block the commit")
 	})
 }
 
 func TestClaimConfig_Validate(t *testing.T) {
 	for text, c := range map[string]worker.ClaimConfig{
-		"claim lease is 29s": {Lease: 29 * time.Second}, "claim lease is 30.5s": {Lease: 30500 * time.Millisecond},
+		"claim lease is 29s":    {Lease: 29 * time.Second},
+		"claim lease is 30.5s":  {Lease: 30500 * time.Millisecond},
 		"without a claim lease": {OnExpired: worker.Intervene},
-		"claim lease is 25h":    {Lease: 25 * time.Hour}, "claim policy is 2": {Lease: lease, OnExpired: 2},
+		"claim lease is 25h":    {Lease: 25 * time.Hour},
+		"claim policy is 2":     {Lease: lease, OnExpired: 2},
 	} {
 		require.ErrorContains(t, worker.Config{Claim: c}.Validate(), text)
 	}
+
 	require.NoError(t, worker.Config{Claim: worker.ClaimConfig{Lease: lease, OnExpired: worker.Intervene}}.Validate())
 	require.NoError(t, worker.InDoubt(nil))
 }

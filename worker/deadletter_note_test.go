@@ -12,7 +12,10 @@ import (
 )
 
 func FuzzClip(f *testing.F) {
-	for _, s := range []string{"", "plain", "line\nfeed", "\x00\x1b[31m", "ü日😀", "\xff\xfe", strings.Repeat("😀", 100), strings.Repeat("\xf0\x9f", 100)} {
+	for _, s := range []string{
+		"", "plain", "line\nfeed", "\x00\x1b[31m", "ü日😀", "\xff\xfe", strings.Repeat("😀", 100),
+		strings.Repeat("\xf0\x9f", 100),
+	} {
 		f.Add(s, 20)
 	}
 
@@ -21,11 +24,14 @@ func FuzzClip(f *testing.F) {
 		got := clip(s, limit)
 		require.LessOrEqual(t, len(got), limit)
 		require.True(t, utf8.ValidString(got))
-		require.Equal(t, got, clip(got, limit), "a clean text stays as it is")
+		require.Equal(t, got, clip(got, limit), "clip is idempotent")
+
 		for _, c := range got {
 			require.True(t, c == '\n' || c >= ' ' && c != 0x7f, "%q", got)
 		}
-		if len(s) <= limit && utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return c != '\n' && (c < ' ' || c >= 0x7f && c < 0xa0) }) {
+
+		if len(s) <= limit && utf8.ValidString(s) &&
+			!strings.ContainsFunc(s, func(c rune) bool { return c != '\n' && (c < ' ' || c >= 0x7f && c < 0xa0) }) {
 			require.Equal(t, s, got)
 		}
 	})
@@ -38,12 +44,18 @@ func abs(n int) int {
 	return n
 }
 
-func TestANoteIsBoundedInTotal(t *testing.T) {
+func TestNote_SizeIsBounded(t *testing.T) {
 	long := strings.Repeat("日", 100_000)
 	r := Result{
-		Cause: CauseConflict, Reason: long, Detail: long, Admitted: true, Commit: Commit{DocumentID: long},
-		Outcome: Outcome{Existing: &Record{Fingerprint: &fingerprint.Fingerprint{Hash: long}}}, ArrivedHash: long,
+		Cause:       CauseConflict,
+		Reason:      long,
+		Detail:      long,
+		Admitted:    true,
+		Commit:      Commit{DocumentID: long},
+		Outcome:     Outcome{Existing: &Record{Fingerprint: &fingerprint.Fingerprint{Hash: long}}},
+		ArrivedHash: long,
 	}
+
 	for range maxDifferences {
 		r.Differences = append(r.Differences, fingerprint.Difference{Path: long})
 	}
@@ -54,20 +66,35 @@ func TestANoteIsBoundedInTotal(t *testing.T) {
 		total += len(name) + len(value.(string))
 	}
 
-	require.LessOrEqual(t, total, 12_000, "the broker takes 64 KiB together with what the sender set")
+	require.LessOrEqual(t, total, 12_000, "the 64 KiB property limit is shared with the sender")
 	require.Len(t, n.properties, 6)
 	require.Empty(t, n.bare().properties)
 	require.Empty(t, n.bare().description)
 	require.Equal(t, n.reason, n.bare().reason)
 }
 
-func TestEveryJudgementAgainstAMessageIsDescribed(t *testing.T) {
+func TestDescribe_CoversEveryFailure(t *testing.T) {
 	r := Result{
-		Admitted: true, Commit: Commit{Key: identity.Text("1042"), DocumentID: "1042"},
-		Outcome: Outcome{Blocking: "line-7", Existing: &Record{Key: "77", Unknown: "version 2", MissingParts: []string{"line-3"}, Fingerprint: &fingerprint.Fingerprint{Hash: "aa"}}},
+		Admitted: true,
+		Commit:   Commit{Key: identity.Text("1042"), DocumentID: "1042"},
+		Outcome: Outcome{
+			Blocking: "line-7",
+			Existing: &Record{
+				Key:          "77",
+				Unknown:      "version 2",
+				MissingParts: []string{"line-3"},
+				Fingerprint:  &fingerprint.Fingerprint{Hash: "aa"},
+			},
+		},
 	}
+
 	for j, want := range map[Judgement]string{
-		Conflict: "aa", HashMissing: "no usable content hash", OtherKey: "77", Blocked: "line-7", Incomplete: "line-3", UnknownRecord: "version 2",
+		Conflict:      "aa",
+		HashMissing:   "no usable content hash",
+		OtherKey:      "77",
+		Blocked:       "line-7",
+		Incomplete:    "line-3",
+		UnknownRecord: "version 2",
 	} {
 		r.Judgement = j
 		text := describe(r)

@@ -8,74 +8,125 @@ import (
 )
 
 func TestDecide(t *testing.T) {
-	first := func(f facts) facts { f.deliveries, f.maxDeliveries = 1, 10; return f }
-	last := func(f facts) facts { f.deliveries, f.maxDeliveries = 10, 10; return f }
-	unknown := func(f facts) facts { f.deliveries, f.maxDeliveries = 0, 1; return f }
+	first := func(f facts) facts {
+		f.deliveries = 1
+		f.maxDeliveries = 10
+		return f
+	}
+
+	last := func(f facts) facts {
+		f.deliveries = 10
+		f.maxDeliveries = 10
+		return f
+	}
+
+	unknown := func(f facts) facts {
+		f.deliveries = 0
+		f.maxDeliveries = 1
+		return f
+	}
+
 	tests := []struct {
 		name  string
 		facts facts
 		want  action
 	}{
-		{"committed documents complete the message", first(facts{cause: CauseCommitted}), complete},
-		{"committed documents complete the message while the worker stops", last(facts{cause: CauseCommitted, stopping: true}), complete},
-		{"a message whose lock is lost after the commit is left alone", first(facts{cause: CauseCommitted, lockLost: true}), leave},
-		{"a message whose lock is lost before the commit is left alone", first(facts{cause: CauseLockLost}), leave},
-		{"a refused message whose lock is lost is left alone", first(facts{cause: CauseRefused, lockLost: true}), leave},
+		{"committed", first(facts{cause: CauseCommitted}), complete},
+		{"committed during shutdown", last(facts{cause: CauseCommitted, stopping: true}), complete},
+		{"lock lost after the commit", first(facts{cause: CauseCommitted, lockLost: true}), leave},
+		{"lock lost before the commit", first(facts{cause: CauseLockLost}), leave},
+		{"not admitted, lock lost", first(facts{cause: CauseRefused, lockLost: true}), leave},
 
-		{"a message that cannot be admitted is dead-lettered", first(facts{cause: CauseRefused}), deadLetter},
-		{"a message that its handler rejects is dead-lettered", first(facts{cause: CauseRejected}), deadLetter},
-		{"a message that the store contradicts is dead-lettered", first(facts{cause: CauseConflict}), deadLetter},
-		{"a message that can never be stored is dead-lettered", first(facts{cause: CauseUnstorable}), deadLetter},
-		{"a message for which the handler returns what can never be stored is dead-lettered", first(facts{cause: CauseInvalidEffects, triesLeft: true}), deadLetter},
-		{"a message that cannot be admitted is dead-lettered while the worker stops", unknown(facts{cause: CauseRefused, stopping: true}), deadLetter},
+		{"not admitted", first(facts{cause: CauseRefused}), deadLetter},
+		{"rejected by the handler", first(facts{cause: CauseRejected}), deadLetter},
+		{"conflict", first(facts{cause: CauseConflict}), deadLetter},
+		{"unstorable", first(facts{cause: CauseUnstorable}), deadLetter},
+		{"invalid effects", first(facts{cause: CauseInvalidEffects, triesLeft: true}), deadLetter},
+		{"not admitted during shutdown", unknown(facts{cause: CauseRefused, stopping: true}), deadLetter},
 
-		{"a failed handler is tried again in place", first(facts{cause: CauseHandlerError, triesLeft: true}), retry},
-		{"a failed handler is tried again in place at the last delivery too", last(facts{cause: CauseHandlerError, triesLeft: true}), retry},
-		{"a handler that failed too often in place waits for the next delivery", first(facts{cause: CauseHandlerError}), delay},
-		{"a handler that failed too often in place is left to the next delivery after the wait", first(facts{cause: CauseHandlerError, delayed: true}), abandon},
-		{"nothing waits for another delivery at the last one", last(facts{cause: CauseHandlerError}), deadLetter},
-		{"a message is held while what the handler calls is away", first(facts{cause: CauseHandlerOutage, holdLeft: true}), retry},
-		{"the delivery before the last is held for as long as what the handler calls is away", facts{cause: CauseHandlerOutage, deliveries: 9, maxDeliveries: 10}, retry},
-		{"a last delivery is not settled for what the handler calls when the worker stops", last(facts{cause: CauseHandlerOutage, stopping: true}), leave},
-		{"a handler that failed at the last delivery too is dead-lettered", last(facts{cause: CauseHandlerError}), deadLetter},
-		{"a failed handler is not tried again while the worker stops", first(facts{cause: CauseHandlerError, triesLeft: true, stopping: true}), abandon},
-		{"a handler that fails at the last delivery while the worker stops is dead-lettered", last(facts{cause: CauseHandlerPanic, triesLeft: true, stopping: true}), deadLetter},
-		{"an unknown delivery is never taken for the last", unknown(facts{cause: CauseHandlerError, delayed: true}), abandon},
-		{"a panic is treated like an error", first(facts{cause: CauseHandlerPanic, triesLeft: true}), retry},
-		{"a slow handler waits for the next delivery", first(facts{cause: CauseHandlerTimeout, triesLeft: true}), delay},
-		{"a slow handler that has not returned is left to the next delivery at once", first(facts{cause: CauseHandlerTimeout, triesLeft: true, delayed: true}), abandon},
-		{"a handler that is slow at the last delivery too is dead-lettered", last(facts{cause: CauseHandlerTimeout, triesLeft: true}), deadLetter},
-		{"a message that the store cannot judge is tried again in place", first(facts{cause: CauseUncertain, triesLeft: true}), retry},
-		{"a message that the store never could judge is dead-lettered at last", last(facts{cause: CauseUncertain}), deadLetter},
+		{"handler error", first(facts{cause: CauseHandlerError, triesLeft: true}), retry},
+		{"handler error on the last delivery", last(facts{cause: CauseHandlerError, triesLeft: true}), retry},
+		{"attempts exhausted", first(facts{cause: CauseHandlerError}), delay},
+		{"attempts exhausted, after the delay", first(facts{cause: CauseHandlerError, delayed: true}), abandon},
+		{"no delay on the last delivery", last(facts{cause: CauseHandlerError}), deadLetter},
+		{"downstream outage", first(facts{cause: CauseHandlerOutage, holdLeft: true}), retry},
+		{
+			"downstream outage, penultimate delivery",
+			facts{cause: CauseHandlerOutage, deliveries: 9, maxDeliveries: 10},
+			retry,
+		},
+		{"downstream outage, last delivery, shutdown", last(facts{cause: CauseHandlerOutage, stopping: true}), leave},
+		{"attempts exhausted on the last delivery", last(facts{cause: CauseHandlerError}), deadLetter},
+		{
+			"handler error during shutdown",
+			first(facts{cause: CauseHandlerError, triesLeft: true, stopping: true}),
+			abandon,
+		},
+		{
+			"panic, last delivery, shutdown",
+			last(facts{cause: CauseHandlerPanic, triesLeft: true, stopping: true}),
+			deadLetter,
+		},
+		{"unknown delivery count is not the last", unknown(facts{cause: CauseHandlerError, delayed: true}), abandon},
+		{"panic", first(facts{cause: CauseHandlerPanic, triesLeft: true}), retry},
+		{"timeout", first(facts{cause: CauseHandlerTimeout, triesLeft: true}), delay},
+		{
+			"timeout, handler still running",
+			first(facts{cause: CauseHandlerTimeout, triesLeft: true, delayed: true}),
+			abandon,
+		},
+		{"timeout on the last delivery", last(facts{cause: CauseHandlerTimeout, triesLeft: true}), deadLetter},
+		{"uncertain", first(facts{cause: CauseUncertain, triesLeft: true}), retry},
+		{"uncertain on the last delivery", last(facts{cause: CauseUncertain}), deadLetter},
 
-		{"a later retry is waited for in place", first(facts{cause: CauseRetryLater, holdLeft: true}), retry},
-		{"a later retry that is too late is abandoned", first(facts{cause: CauseRetryLater}), abandon},
-		{"a later retry at the last delivery ends with the real cause", last(facts{cause: CauseRetryLater}), deadLetter},
-		{"a later retry is abandoned while the worker stops", first(facts{cause: CauseRetryLater, holdLeft: true, stopping: true}), abandon},
-		{"a later retry at the last delivery is left alone while the worker stops", last(facts{cause: CauseRetryLater, stopping: true}), leave},
+		{"RetryAfter", first(facts{cause: CauseRetryLater, holdLeft: true}), retry},
+		{"RetryAfter, hold expired", first(facts{cause: CauseRetryLater}), abandon},
+		{"RetryAfter on the last delivery", last(facts{cause: CauseRetryLater}), deadLetter},
+		{"RetryAfter during shutdown", first(facts{cause: CauseRetryLater, holdLeft: true, stopping: true}), abandon},
+		{"RetryAfter, last delivery, shutdown", last(facts{cause: CauseRetryLater, stopping: true}), leave},
 
-		{"a message is held while the store is unavailable", first(facts{cause: CauseUnavailable, holdLeft: true}), hold},
-		{"a message is abandoned once when it was held for too long", first(facts{cause: CauseUnavailable}), abandon},
-		{"the delivery before the last is held for as long as the store is unavailable", facts{cause: CauseUnavailable, deliveries: 9, maxDeliveries: 10}, hold},
-		{"the one before that is not", facts{cause: CauseUnavailable, deliveries: 8, maxDeliveries: 10}, abandon},
-		{"the last delivery is held for as long as the store is unavailable", last(facts{cause: CauseUnavailable}), hold},
-		{"an unknown delivery is held for as long as the store is unavailable", unknown(facts{cause: CauseUnavailable}), hold},
-		{"a held message is abandoned when the worker stops", first(facts{cause: CauseUnavailable, holdLeft: true, stopping: true}), abandon},
-		{"a held last delivery is left alone when the worker stops", last(facts{cause: CauseUnavailable, holdLeft: true, stopping: true}), leave},
-		{"nothing is settled when nothing can be stored", last(facts{cause: CauseMisconfigured, holdLeft: true}), hold},
-		{"a message whose lock is too short is abandoned", first(facts{cause: CauseLockTooShort}), abandon},
-		{"a last delivery whose lock is too short is left alone", last(facts{cause: CauseLockTooShort}), leave},
-		{"a message whose work was cut is abandoned", first(facts{cause: CauseStopped, stopping: true}), abandon},
-		{"a last delivery whose work was cut is left alone", last(facts{cause: CauseStopped, stopping: true}), leave},
-		{"a message that is claimed elsewhere is waited for", last(facts{cause: CauseInProgress, holdLeft: true}), retry},
-		{"a message that is claimed elsewhere for too long is abandoned", first(facts{cause: CauseInProgress}), abandon},
-		{"a last delivery that is claimed elsewhere for too long is left alone", last(facts{cause: CauseInProgress, triesLeft: true}), leave},
-		{"a message that may have got half way is left to a person", first(facts{cause: CauseClaimExpired, triesLeft: true, holdLeft: true}), deadLetter},
-		{"a claim result is retried in place", first(facts{cause: CauseUncertain, pinned: true, spreadLeft: true}), retry},
-		{"a claim result is not held longer on later deliveries", first(facts{cause: CauseUncertain, pinned: true, holdLeft: true}), deadLetter},
-		{"a claim result is dead-lettered after the spread", first(facts{cause: CauseUncertain, pinned: true}), deadLetter},
+		{"store outage", first(facts{cause: CauseUnavailable, holdLeft: true}), hold},
+		{"store outage, hold expired", first(facts{cause: CauseUnavailable}), abandon},
+		{"store outage, penultimate delivery", facts{cause: CauseUnavailable, deliveries: 9, maxDeliveries: 10}, hold},
+		{
+			"store outage, two deliveries left",
+			facts{cause: CauseUnavailable, deliveries: 8, maxDeliveries: 10},
+			abandon,
+		},
+		{"store outage, last delivery", last(facts{cause: CauseUnavailable}), hold},
+		{"store outage, unknown delivery count", unknown(facts{cause: CauseUnavailable}), hold},
+		{"store outage, shutdown", first(facts{cause: CauseUnavailable, holdLeft: true, stopping: true}), abandon},
+		{
+			"store outage, last delivery, shutdown",
+			last(facts{cause: CauseUnavailable, holdLeft: true, stopping: true}),
+			leave,
+		},
+		{"store misconfigured", last(facts{cause: CauseMisconfigured, holdLeft: true}), hold},
+		{"lock too short", first(facts{cause: CauseLockTooShort}), abandon},
+		{"lock too short on the last delivery", last(facts{cause: CauseLockTooShort}), leave},
+		{"interrupted", first(facts{cause: CauseStopped, stopping: true}), abandon},
+		{"interrupted on the last delivery", last(facts{cause: CauseStopped, stopping: true}), leave},
+		{"claimed elsewhere", last(facts{cause: CauseInProgress, holdLeft: true}), retry},
+		{"claimed elsewhere, hold expired", first(facts{cause: CauseInProgress}), abandon},
+		{"claimed elsewhere, last delivery", last(facts{cause: CauseInProgress, triesLeft: true}), leave},
+		{"claim in doubt", first(facts{cause: CauseClaimExpired, triesLeft: true, holdLeft: true}), deadLetter},
+		{
+			"a claim result is retried in place",
+			first(facts{cause: CauseUncertain, pinned: true, spreadLeft: true}),
+			retry,
+		},
+		{
+			"a claim result is not held longer on later deliveries",
+			first(facts{cause: CauseUncertain, pinned: true, holdLeft: true}),
+			deadLetter,
+		},
+		{
+			"a claim result is dead-lettered after the spread",
+			first(facts{cause: CauseUncertain, pinned: true}),
+			deadLetter,
+		},
 		{"a claim result outlasts a store outage", first(facts{cause: CauseUnavailable, pinned: true}), hold},
-		{"no cause at all leaves the message alone", first(facts{}), leave},
+		{"no cause", first(facts{}), leave},
 	}
 
 	for _, tt := range tests {
@@ -83,47 +134,61 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestDecideKeepsItsPromisesForEveryCombinationOfFacts(t *testing.T) {
-	for f := range everyFacts() {
+func TestDecide_Invariants(t *testing.T) {
+	for f := range allFacts() {
 		a := decide(f)
 		name := fmt.Sprintf("%+v gives %v", f, a)
 		if a == complete {
 			require.Contains(t, []Cause{CauseCommitted, CauseIgnored}, f.cause, "completed without a judgement: "+name)
 		}
+
 		if f.lockLost {
 			require.Equal(t, leave, a, "settled without a lock: "+name)
 		}
+
 		if f.stopping {
-			require.NotContains(t, []action{retry, hold, delay}, a, "waits although the worker stops: "+name)
+			require.NotContains(t, []action{retry, hold, delay}, a, "waits during shutdown: "+name)
 		}
 
 		switch f.cause {
-		case CauseUnavailable, CauseMisconfigured, CauseHandlerOutage, CauseStopped, CauseInProgress, CauseLockTooShort, CauseLockLost:
-			require.NotEqual(t, deadLetter, a, "dead-lettered for no fault of its own: "+name)
+		case CauseUnavailable, CauseMisconfigured, CauseHandlerOutage, CauseStopped, CauseInProgress,
+			CauseLockTooShort, CauseLockLost:
+			require.NotEqual(t, deadLetter, a, "dead-lettered for an external cause: "+name)
 		}
 
 		if a == abandon {
 			require.False(t, f.last(), "abandoned to be dead-lettered by the broker: "+name)
 		}
+
 		if a == delay {
-			require.False(t, f.delayed || f.last(), "waits twice, or for a delivery that there is not: "+name)
+			require.False(t, f.delayed || f.last(), "delayed twice or on the last delivery: "+name)
 		}
+
 		if a == retry && f.cause != CauseHandlerOutage {
-			require.True(t, f.triesLeft || f.holdLeft || f.spreadLeft, "retried without end: "+name)
+			require.True(t, f.triesLeft || f.holdLeft || f.spreadLeft, "unbounded retry: "+name)
 		}
 	}
 }
 
-// everyFacts yields every combination, with causes beyond the known ones.
-func everyFacts() func(func(facts) bool) {
+// allFacts yields every combination of facts, including out-of-range causes.
+func allFacts() func(func(facts) bool) {
 	return func(yield func(facts) bool) {
 		for cause := Cause(-1); cause <= CauseHandlerOutage+1; cause++ {
 			for bits := range 128 {
 				for _, d := range []uint32{0, 1, 8, 9, 10, 11} {
 					f := facts{
-						cause: cause, lockLost: bits&1 > 0, stopping: bits&2 > 0, triesLeft: bits&4 > 0, holdLeft: bits&8 > 0, delayed: bits&16 > 0,
-						deliveries: d, maxDeliveries: 10, pinned: bits&32 > 0, spreadLeft: bits&64 > 0,
+						cause:         cause,
+						lockLost:      bits&1 > 0,
+						stopping:      bits&2 > 0,
+						triesLeft:     bits&4 > 0,
+						holdLeft:      bits&8 > 0,
+						delayed:       bits&16 > 0,
+						deliveries:    d,
+						maxDeliveries: 10,
+						pinned:        bits&32 > 0,
+						spreadLeft:    bits&64 > 0,
 					}
+
 					if !yield(f) {
 						return
 					}
@@ -133,7 +198,7 @@ func everyFacts() func(func(facts) bool) {
 	}
 }
 
-func TestEveryCauseHasAName(t *testing.T) {
+func TestCause_NamesAreUnique(t *testing.T) {
 	seen := map[string]bool{}
 	for c := CauseCommitted; c <= CauseHandlerOutage; c++ {
 		require.NotEqual(t, "unknown", c.String())

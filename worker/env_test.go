@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http/httptest"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,8 +29,8 @@ import (
 
 const dlq = "orders/$DeadLetterQueue"
 
-// env is the embedded broker, a store in memory, and workers over the unmodified client, all in one
-// bubble.
+// env runs workers in a synctest bubble, with the SDK client, the Service Bus emulator and an
+// in-memory store.
 type env struct {
 	*testing.T
 	broker  *servicebus.Broker
@@ -39,15 +40,14 @@ type env struct {
 	store   *storetest.Faulty
 	handler worker.Handler
 	ignored func(messageID string) bool
-	logs    *logBook
+	logs    *logBuffer
 
 	mu      sync.Mutex
 	events  []worker.Event
 	workers []*running
 }
 
-// bubble runs f in a bubble with an empty environment, and holds the history against the promises
-// at the end.
+// bubble runs f in a new environment and then checks the history's invariants.
 func bubble(t *testing.T, q servicebus.Queue, f func(e *env)) {
 	t.Helper()
 	bubbleWith(t, servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{q}}}, f)
@@ -56,8 +56,8 @@ func bubble(t *testing.T, q servicebus.Queue, f func(e *env)) {
 func bubbleWith(t *testing.T, o servicebus.Options, f func(e *env)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		e := &env{T: t, faults: fault.Script(), history: history.New(), mem: storetest.NewMem(), logs: &logBook{}}
-		e.store = storetest.NewFaulty(&recorded{Mem: e.mem, log: e.history})
+		e := &env{T: t, faults: fault.Script(), history: history.New(), mem: storetest.NewMem(), logs: &logBuffer{}}
+		e.store = storetest.NewFaulty(&historyStore{Mem: e.mem, log: e.history})
 		e.handler = worker.HandlerFunc(order)
 		for i := range o.Config.Queues {
 			o.Config.Queues[i].Name = cmp.Or(o.Config.Queues[i].Name, "orders")
@@ -66,109 +66,134 @@ func bubbleWith(t *testing.T, o servicebus.Options, f func(e *env)) {
 			}
 		}
 
-		o.Faults, o.History = e.faults, e.history
+		o.Faults = e.faults
+		o.History = e.history
 		b, err := servicebus.New(o)
 		require.NoError(t, err)
 		e.broker = b
 		defer b.Close()
-		defer e.endAll()
+		defer e.stopAll()
 
 		f(e)
-		e.endAll()
+		e.stopAll()
 
-		// A client that is closed while it sets up a link leaves the refresh of its tokens behind,
-		// until that fails.
+		// A client closed during link setup leaves its token refresh running until that fails.
 		time.Sleep(time.Hour)
 		require.NoError(e, history.Check(e.history.Events(), history.Expect{Ignored: e.ignored}))
 		require.Empty(t, b.Refusals())
 	})
 }
 
-// order makes one document of a message.
+// order stores the message body as one document.
 func order(_ context.Context, m worker.Message) (worker.Effects, error) {
 	return worker.Create(worker.Document{Type: "order", Content: m.Body}), nil
 }
 
-// recorded writes what a store does into the history, as the embedded Cosmos DB would.
-type recorded struct {
+// historyStore records its operations in the history, as the Cosmos DB emulator does.
+type historyStore struct {
 	*storetest.Mem
 	log *history.Log
 }
 
-func (r *recorded) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+func (r *historyStore) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	o, err := r.Mem.Commit(ctx, c)
-	e := history.Event{Op: history.CreateDocument, Entity: "db/orders", Key: c.DocumentID, Partition: fmt.Sprintf("%q", c.DocumentID)}
+	e := history.Event{
+		Op:        history.CreateDocument,
+		Entity:    "db/orders",
+		Key:       c.DocumentID,
+		Partition: fmt.Sprintf("%q", c.DocumentID),
+	}
+
 	switch {
 	case o.Created:
 		e.Status, e.Effect = 201, true
 		r.log.Add(e)
+
 	case o.Existing != nil:
 		e.Status = 409
 		r.log.Add(e)
-		r.log.Add(history.Event{Op: history.ReadDocument, Entity: e.Entity, Key: e.Key, Partition: e.Partition, Status: 200})
+		r.log.Add(history.Event{
+			Op:        history.ReadDocument,
+			Entity:    e.Entity,
+			Key:       e.Key,
+			Partition: e.Partition,
+			Status:    200,
+		})
 	}
 	return o, err
 }
 
-// Claim records that a record was read where one is in the way.
-func (r *recorded) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+// Claim records a read if an inbox record already exists.
+func (r *historyStore) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	o, err := r.Mem.Claim(ctx, c)
 	if o.Existing != nil {
-		r.log.Add(history.Event{Op: history.ReadDocument, Entity: "db/orders", Key: c.DocumentID, Partition: fmt.Sprintf("%q", c.DocumentID), Status: 200})
+		r.log.Add(history.Event{
+			Op:        history.ReadDocument,
+			Entity:    "db/orders",
+			Key:       c.DocumentID,
+			Partition: fmt.Sprintf("%q", c.DocumentID),
+			Status:    200,
+		})
 	}
 	return o, err
 }
 
-func (r *recorded) Find(ctx context.Context, partition, documentID string) (worker.Record, error) {
+func (r *historyStore) Find(ctx context.Context, partition, documentID string) (worker.Record, error) {
 	record, err := r.Mem.Find(ctx, partition, documentID)
 	if err == nil {
-		r.log.Add(history.Event{Op: history.ReadDocument, Entity: "db/orders", Key: documentID, Partition: fmt.Sprintf("%q", documentID), Status: 200})
+		r.log.Add(history.Event{
+			Op:        history.ReadDocument,
+			Entity:    "db/orders",
+			Key:       documentID,
+			Partition: fmt.Sprintf("%q", documentID),
+			Status:    200,
+		})
 	}
 	return record, err
 }
 
-// A running worker.
+// running is a started worker.
 type running struct {
 	*worker.Worker
 	stop func()
 	done chan struct{}
 	err  error
-	gate *gate // of a worker that can be killed
+	gate *gate // set if the worker can be killed
 }
 
-// gate is the way to the broker: open, or refusing every connection.
+// A gate dials the broker, and refuses connections while shut.
 type gate struct {
 	e    *env
 	shut atomic.Bool
 }
 
-// client returns a client over a connection of its own to the embedded broker.
+// client returns a client with a dedicated connection to the emulator.
 func (g *gate) client() (*azservicebus.Client, error) {
-	return azservicebus.NewClientFromConnectionString(g.e.broker.ConnectionString("embedded.example"), &azservicebus.ClientOptions{
-		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
-			if g.shut.Load() {
-				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
-			}
-			return g.e.broker.Dial(ctx)
-		},
-	})
+	return azservicebus.NewClientFromConnectionString(g.e.broker.ConnectionString("embedded.example"),
+		&azservicebus.ClientOptions{
+			NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+				if g.shut.Load() {
+					return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+				}
+				return g.e.broker.Dial(ctx)
+			},
+		})
 }
 
 func (e *env) client() (*azservicebus.Client, error) { return (&gate{e: e}).client() }
 
-// start starts a worker that is stopped at the end of the test at the latest.
+// start starts a worker. It is stopped when the test ends.
 func (e *env) start(c worker.Config) *running {
 	e.Helper()
 	g := &gate{e: e}
-	r := e.startOver(c, worker.NewBroker(g.client, "orders"))
+	r := e.startWithBroker(c, worker.NewBroker(g.client, "orders"))
 	r.gate = g
 	return r
 }
 
-// kill cuts all connections, and those of one worker for good, as SIGKILL does: whatever it still
-// tries reaches no broker. Its contexts end when its client has noticed. At the same instant,
-// go-amqp 1.7 may leave a send behind that waits for a sender's loop which has ended, and a bubble
-// must have no such goroutine.
+// kill simulates SIGKILL: it drops every connection and stops r from reconnecting. Contexts are
+// cancelled only after the client notices; doing both together can leak a go-amqp 1.7 send
+// goroutine, which fails the bubble.
 func (e *env) kill(r *running) {
 	r.gate.shut.Store(true)
 	e.broker.DropConnections()
@@ -177,7 +202,7 @@ func (e *env) kill(r *running) {
 	r.Abort()
 }
 
-func (e *env) startOver(c worker.Config, b worker.Broker) *running {
+func (e *env) startWithBroker(c worker.Config, b worker.Broker) *running {
 	e.Helper()
 	if c.Observer == nil {
 		c.Observer = e
@@ -186,27 +211,29 @@ func (e *env) startOver(c worker.Config, b worker.Broker) *running {
 		c.Logger = slog.New(slog.NewJSONHandler(e.logs, nil))
 	}
 
-	c.Retry.Spread = cmp.Or(c.Retry.Spread, time.Second) // a poison message is dead-lettered soon, unless the test is about that
+	c.Retry.Spread = cmp.Or(c.Retry.Spread, time.Second) // dead-letter poison messages quickly
 	w, err := worker.New(c, b, e.store, e.handler)
 	require.NoError(e, err)
+
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &running{Worker: w, stop: cancel, done: make(chan struct{})}
 	go func() {
 		r.err = w.Run(ctx)
 		close(r.done)
 	}()
+
 	e.workers = append(e.workers, r)
 	return r
 }
 
-// startProven starts a worker that has committed a message, so that it works without limits. It
-// leaves nothing.
-func (e *env) startProven(c worker.Config) *running {
+// startWarm starts a worker and commits one message to end its trial phase. It then discards that
+// message's document and events.
+func (e *env) startWarm(c worker.Config) *running {
 	e.Helper()
-	return e.startProvenOver(c, worker.NewBroker(e.client, "orders"))
+	return e.startWarmWithBroker(c, worker.NewBroker(e.client, "orders"))
 }
 
-func (e *env) startProvenOver(c worker.Config, b worker.Broker) *running {
+func (e *env) startWarmWithBroker(c worker.Config, b worker.Broker) *running {
 	e.Helper()
 	handler := e.handler
 	e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
@@ -216,9 +243,9 @@ func (e *env) startProvenOver(c worker.Config, b worker.Broker) *running {
 		return handler.Handle(ctx, m)
 	})
 
-	w := e.startOver(c, b)
+	w := e.startWithBroker(c, b)
 	e.send("proof", `{"n":1}`)
-	e.await(time.Minute, "proven", func() bool { return e.drained() && w.Health().Breaker == "closed" })
+	e.await(time.Minute, "warmed up", func() bool { return e.drained() && w.Health().Breaker == "closed" })
 	e.mem.Remove("proof")
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -227,20 +254,20 @@ func (e *env) startProvenOver(c worker.Config, b worker.Broker) *running {
 	return w
 }
 
-// endAll stops every worker, also when the test has failed.
-func (e *env) endAll() {
+// stopAll stops every worker, even after a failure.
+func (e *env) stopAll() {
 	for _, w := range e.workers {
 		w.stop()
 		<-w.done
 	}
 }
 
-// end stops a worker and waits for it.
-func (e *env) end(r *running) {
+// stop shuts a worker down and waits for it.
+func (e *env) stop(r *running) {
 	e.Helper()
 	r.stop()
 	<-r.done
-	synctest.Wait() // the broker notices, too
+	synctest.Wait() // let the broker see the disconnect
 	require.NoError(e, r.err)
 }
 
@@ -276,6 +303,7 @@ func (e *env) sendAll(messages ...*azservicebus.Message) {
 	e.Helper()
 	c, err := e.client()
 	require.NoError(e, err)
+
 	s, err := c.NewSender("orders", nil)
 	require.NoError(e, err)
 	for _, m := range messages {
@@ -300,7 +328,8 @@ func (e *env) await(d time.Duration, what string, cond func() bool) {
 	e.Helper()
 	for end := time.Now().Add(d); !cond(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			e.Fatalf("after %v still not: %s\nqueue %+v\nhealth events %v\nlogs\n%s", d, what, e.counts(), e.kinds(), e.logs)
+			e.Fatalf("timed out after %v waiting for: %s\nqueue %+v\nevents %v\nlogs\n%s", d, what, e.counts(),
+				e.kinds(), e.logs)
 		}
 	}
 	synctest.Wait()
@@ -328,7 +357,6 @@ func (e *env) drained() bool {
 	return c.Active+c.Locked+c.Deferred+c.Scheduled == 0
 }
 
-// deadLetters returns the dead letters.
 func (e *env) deadLetters() []servicebus.Snapshot {
 	e.Helper()
 	m, err := e.broker.Messages(dlq)
@@ -336,7 +364,7 @@ func (e *env) deadLetters() []servicebus.Snapshot {
 	return m
 }
 
-// maxDeliveries returns the highest delivery count with which a message was handed out.
+// maxDeliveries returns the highest delivery count of any message.
 func (e *env) maxDeliveries() int {
 	most := 0
 	for _, n := range e.deliveries() {
@@ -345,9 +373,8 @@ func (e *env) maxDeliveries() int {
 	return most
 }
 
-// deliveries returns the delivery count of each message that was handed out in peek-lock, as its
-// receiver saw it last. A message that the client released by itself, because it came between two
-// receive calls, does not count.
+// deliveries returns the latest delivery count of each message. Messages that the SDK releases
+// between receive calls do not use a delivery.
 func (e *env) deliveries() map[string]int {
 	n := map[string]int{}
 	for _, ev := range e.history.Events() {
@@ -358,31 +385,31 @@ func (e *env) deliveries() map[string]int {
 	return n
 }
 
-// ops counts the effects of an operation of the broker.
+// ops counts the operations of one kind that took effect.
 func (e *env) ops(op string) int {
 	return e.history.Count(func(ev history.Event) bool { return ev.Op == op && ev.Effect })
 }
 
-// logBook keeps log lines. It is safe for concurrent use.
-type logBook struct {
+// logBuffer collects log lines. It is safe for concurrent use.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (l *logBook) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.Write(p)
 }
 
-func (l *logBook) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.String()
 }
 
 // lines returns the log lines of an event.
-func (l *logBook) lines(event string) []map[string]any {
+func (l *logBuffer) lines(event string) []map[string]any {
 	var found []map[string]any
 	for line := range bytes.Lines([]byte(l.String())) {
 		m := map[string]any{}
@@ -393,12 +420,67 @@ func (l *logBook) lines(event string) []map[string]any {
 	return found
 }
 
-// parts returns the parts that are not ready.
-func parts(h worker.Health) []string {
+// unreadyParts returns the components that have a health problem, sorted.
+func unreadyParts(h worker.Health) []string {
 	var p []string
 	for _, problem := range h.Problems {
 		p = append(p, problem.Part)
 	}
 	slices.Sort(p)
 	return p
+}
+
+// pausing returns a handler that takes d unless its context ends.
+func pausing(d time.Duration) worker.HandlerFunc {
+	return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		select {
+		case <-time.After(d):
+			return order(ctx, m)
+		case <-ctx.Done():
+			return worker.Effects{}, context.Cause(ctx)
+		}
+	}
+}
+
+// slow returns a handler that takes d. Halfway through its first run it calls during, if not nil.
+func slow(d time.Duration, during func()) worker.Handler {
+	var once atomic.Bool
+	return worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		time.Sleep(d / 2)
+		if during != nil && once.CompareAndSwap(false, true) {
+			during()
+		}
+
+		select {
+		case <-time.After(d / 2):
+		case <-ctx.Done():
+			return worker.Effects{}, ctx.Err()
+		}
+		return order(ctx, m)
+	})
+}
+
+// enqueueOrders adds orders directly to the broker, so it works when clients cannot connect.
+func (e *env) enqueueOrders(n int) {
+	e.Helper()
+	for i := range n {
+		id := fmt.Sprintf("q-%d", i)
+		sendRaw(e, e.broker, id, fmt.Sprintf(`{"orderId":%q}`, id))
+	}
+}
+
+func sendRaw(t require.TestingT, b *servicebus.Broker, id, body string) {
+	_, err := b.Send("orders", servicebus.Message{
+		Properties: &servicebus.Properties{MessageID: id},
+		BodyKind:   servicebus.BodyData,
+		Data:       [][]byte{[]byte(body)},
+	})
+	require.NoError(t, err)
+}
+
+// probeStatus returns the HTTP status of a health endpoint.
+func probeStatus(w *running, path string) int {
+	rec := httptest.NewRecorder()
+	w.HealthHandler().ServeHTTP(rec, httptest.NewRequest("GET", path, nil))
+	return rec.Code
 }

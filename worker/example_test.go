@@ -14,7 +14,7 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// A whole program around a handler of your own. This function is its main.
+// This example is the main function of a complete program.
 func Example() {
 	log := slog.New(slog.NewJSONHandler(os.Stdout, nil))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -31,21 +31,29 @@ func consume(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+
 	store, err := cosmosstore.Open(ctx, cosmosstore.Options{
-		Endpoint: "https://shop.documents.azure.com", Credential: credential, Database: "orders", Container: "orders",
-		Types: []string{"order"}, Logger: log,
+		Endpoint:   "https://shop.documents.azure.com",
+		Credential: credential,
+		Database:   "orders",
+		Container:  "orders",
+		Types:      []string{"order"},
+		Logger:     log,
 	})
 	if err != nil {
 		return err
 	}
 	defer store.Close()
-	// The worker gives each receiver a client of its own, so it asks for clients rather than taking one.
+
+	// NewBroker takes a factory because each receiver needs a dedicated client.
 	broker := worker.NewBroker(func() (*azservicebus.Client, error) {
 		return azservicebus.NewClient("shop.servicebus.windows.net", credential, nil)
 	}, "orders")
+
 	handle := worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
 		return worker.Create(worker.Document{Type: "order", Content: m.Body}), nil
 	})
+
 	w, err := worker.New(worker.Config{Program: "shop", Logger: log}, broker, store, handle)
 	if err != nil {
 		return err

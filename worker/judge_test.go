@@ -20,11 +20,26 @@ import (
 
 func TestJudgeRecord_Precedence(t *testing.T) {
 	noon := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
-	commit := worker.Commit{Key: identity.Text("m"), DocumentID: "m", Attempt: "mine", SequenceNumber: 7, EnqueuedAt: noon.Add(time.Millisecond)}
+	commit := worker.Commit{
+		Key:            identity.Text("m"),
+		DocumentID:     "m",
+		Attempt:        "mine",
+		SequenceNumber: 7,
+		EnqueuedAt:     noon.Add(time.Millisecond),
+	}
+
 	equal := func(fingerprint.Parameters) (fingerprint.Fingerprint, error) {
 		return fingerprint.Fingerprint{Hash: "aa"}, nil
 	}
-	stored := worker.Record{Key: "m", Attempt: "theirs", SequenceNumber: 3, EnqueuedAt: noon, Fingerprint: &fingerprint.Fingerprint{Hash: "aa"}}
+
+	stored := worker.Record{
+		Key:            "m",
+		Attempt:        "theirs",
+		SequenceNumber: 3,
+		EnqueuedAt:     noon,
+		Fingerprint:    &fingerprint.Fingerprint{Hash: "aa"},
+	}
+
 	tests := []struct {
 		name   string
 		change func(*worker.Commit, *worker.Record)
@@ -32,39 +47,107 @@ func TestJudgeRecord_Precedence(t *testing.T) {
 	}{
 		{"equal content of another message", func(*worker.Commit, *worker.Record) {}, worker.Duplicate},
 		{"other content", func(_ *worker.Commit, r *worker.Record) { r.Fingerprint.Hash = "bb" }, worker.Conflict},
-		{"this delivery's own write", func(_ *worker.Commit, r *worker.Record) { r.Attempt, r.Fingerprint.Hash = "mine", "bb" }, worker.Own},
-		{"this delivery's own write of a message that was stale", func(_ *worker.Commit, r *worker.Record) { r.Attempt, r.Stale = "mine", true }, worker.Stale},
-		{"the very message, delivered before", func(_ *worker.Commit, r *worker.Record) { r.SequenceNumber = 7 }, worker.Redelivered},
-		{"the same sequence number of another queue", func(_ *worker.Commit, r *worker.Record) { r.SequenceNumber, r.EnqueuedAt = 7, noon.Add(time.Hour) }, worker.Duplicate},
-		{"the same sequence number and other content", func(_ *worker.Commit, r *worker.Record) { r.SequenceNumber, r.Fingerprint.Hash = 7, "bb" }, worker.Conflict},
-		{"no sequence number on either side", func(c *worker.Commit, r *worker.Record) { c.SequenceNumber, r.SequenceNumber = 0, 0 }, worker.Duplicate},
-		{"neither side has an attempt, and other content", func(c *worker.Commit, r *worker.Record) { c.Attempt, r.Attempt, r.Fingerprint.Hash = "", "", "bb" }, worker.Conflict},
+		{"this delivery's own write", func(_ *worker.Commit, r *worker.Record) {
+			r.Attempt = "mine"
+			r.Fingerprint.Hash = "bb"
+		}, worker.Own},
+		{"own write of a stale message", func(_ *worker.Commit, r *worker.Record) {
+			r.Attempt = "mine"
+			r.Stale = true
+		}, worker.Stale},
+		{"redelivery", func(_ *worker.Commit, r *worker.Record) { r.SequenceNumber = 7 }, worker.Redelivered},
+		{"the same sequence number of another queue", func(_ *worker.Commit, r *worker.Record) {
+			r.SequenceNumber = 7
+			r.EnqueuedAt = noon.Add(time.Hour)
+		}, worker.Duplicate},
+		{"the same sequence number and other content", func(_ *worker.Commit, r *worker.Record) {
+			r.SequenceNumber = 7
+			r.Fingerprint.Hash = "bb"
+		}, worker.Conflict},
+		{"no sequence number on either side", func(c *worker.Commit, r *worker.Record) {
+			c.SequenceNumber = 0
+			r.SequenceNumber = 0
+		}, worker.Duplicate},
+		{"no attempt IDs, other content", func(c *worker.Commit, r *worker.Record) {
+			c.Attempt = ""
+			r.Attempt = ""
+			r.Fingerprint.Hash = "bb"
+		}, worker.Conflict},
 		{"another key", func(_ *worker.Commit, r *worker.Record) { r.Key = "n" }, worker.OtherKey},
-		{"another key in a record of a later version", func(_ *worker.Commit, r *worker.Record) { r.Key, r.Unknown = "n", "version 2" }, worker.OtherKey},
-		{"equal content in a record of a later version", func(_ *worker.Commit, r *worker.Record) { r.Unknown = "version 2" }, worker.UnknownRecord},
-		{"its own write in an unknown state", func(_ *worker.Commit, r *worker.Record) { r.Attempt, r.Unknown = "mine", "state claimed" }, worker.UnknownRecord},
-		{"other content in an unknown state", func(_ *worker.Commit, r *worker.Record) { r.Fingerprint.Hash, r.Unknown = "bb", "state claimed" }, worker.UnknownRecord},
-		{"no hash in an unknown state", func(_ *worker.Commit, r *worker.Record) { r.Fingerprint, r.Unknown = nil, "state claimed" }, worker.UnknownRecord},
-		{"no key in an unknown state", func(_ *worker.Commit, r *worker.Record) { r.Key, r.Unknown = "", "state claimed" }, worker.UnknownRecord},
-		{"missing documents in an unknown state", func(_ *worker.Commit, r *worker.Record) { r.MissingParts, r.Unknown = []string{"x"}, "state claimed" }, worker.UnknownRecord},
+		{"another key in a record of a later version", func(_ *worker.Commit, r *worker.Record) {
+			r.Key = "n"
+			r.Unknown = "version 2"
+		}, worker.OtherKey},
+		{
+			"equal content in a record of a later version",
+			func(_ *worker.Commit, r *worker.Record) { r.Unknown = "version 2" },
+			worker.UnknownRecord,
+		},
+		{"its own write in an unknown state", func(_ *worker.Commit, r *worker.Record) {
+			r.Attempt = "mine"
+			r.Unknown = "state claimed"
+		}, worker.UnknownRecord},
+		{"other content in an unknown state", func(_ *worker.Commit, r *worker.Record) {
+			r.Fingerprint.Hash = "bb"
+			r.Unknown = "state claimed"
+		}, worker.UnknownRecord},
+		{"no hash in an unknown state", func(_ *worker.Commit, r *worker.Record) {
+			r.Fingerprint = nil
+			r.Unknown = "state claimed"
+		}, worker.UnknownRecord},
+		{"no key in an unknown state", func(_ *worker.Commit, r *worker.Record) {
+			r.Key = ""
+			r.Unknown = "state claimed"
+		}, worker.UnknownRecord},
+		{"missing documents in an unknown state", func(_ *worker.Commit, r *worker.Record) {
+			r.MissingParts = []string{"x"}
+			r.Unknown = "state claimed"
+		}, worker.UnknownRecord},
 		{"no hash", func(_ *worker.Commit, r *worker.Record) { r.Fingerprint = nil }, worker.HashMissing},
 		{"no key", func(_ *worker.Commit, r *worker.Record) { r.Key = "" }, worker.HashMissing},
-		{"equal content in progress", func(_ *worker.Commit, r *worker.Record) { r.Claim = &worker.ClaimRecord{Number: 1} }, worker.InProgress},
+		{
+			"equal content in progress",
+			func(_ *worker.Commit, r *worker.Record) { r.Claim = &worker.ClaimRecord{Number: 1} },
+			worker.InProgress,
+		},
 		{"other content in progress", func(_ *worker.Commit, r *worker.Record) {
-			r.Fingerprint.Hash, r.Claim = "bb", &worker.ClaimRecord{Number: 1}
+			r.Fingerprint.Hash = "bb"
+			r.Claim = &worker.ClaimRecord{Number: 1}
 		}, worker.InProgress},
-		{"its own claim in progress", func(_ *worker.Commit, r *worker.Record) { r.Attempt, r.Claim = "mine", &worker.ClaimRecord{Number: 1} }, worker.InProgress},
-		{"equal content whose claim is over", func(_ *worker.Commit, r *worker.Record) { r.Claim = &worker.ClaimRecord{Over: true} }, worker.ClaimExpired},
-		{"the very message, whose claim is over", func(_ *worker.Commit, r *worker.Record) {
-			r.SequenceNumber, r.Claim = 7, &worker.ClaimRecord{Over: true}
+		{"its own claim in progress", func(_ *worker.Commit, r *worker.Record) {
+			r.Attempt = "mine"
+			r.Claim = &worker.ClaimRecord{Number: 1}
+		}, worker.InProgress},
+		{
+			"expired claim, equal content",
+			func(_ *worker.Commit, r *worker.Record) { r.Claim = &worker.ClaimRecord{Over: true} },
+			worker.ClaimExpired,
+		},
+		{"expired claim, redelivery", func(_ *worker.Commit, r *worker.Record) {
+			r.SequenceNumber = 7
+			r.Claim = &worker.ClaimRecord{Over: true}
 		}, worker.ClaimExpired},
-		{"its own claim that is over", func(_ *worker.Commit, r *worker.Record) { r.Attempt, r.Claim = "mine", &worker.ClaimRecord{Over: true} }, worker.ClaimExpired},
-		{"other content whose claim is over", func(_ *worker.Commit, r *worker.Record) {
-			r.Fingerprint.Hash, r.Claim = "bb", &worker.ClaimRecord{Over: true}
+		{"own expired claim", func(_ *worker.Commit, r *worker.Record) {
+			r.Attempt = "mine"
+			r.Claim = &worker.ClaimRecord{Over: true}
+		}, worker.ClaimExpired},
+		{"expired claim, other content", func(_ *worker.Commit, r *worker.Record) {
+			r.Fingerprint.Hash = "bb"
+			r.Claim = &worker.ClaimRecord{Over: true}
 		}, worker.Conflict},
-		{"a claim of another key", func(_ *worker.Commit, r *worker.Record) { r.Key, r.Claim = "n", &worker.ClaimRecord{} }, worker.OtherKey},
-		{"a claim in a record of a later version", func(_ *worker.Commit, r *worker.Record) { r.Unknown, r.Claim = "version 2", &worker.ClaimRecord{} }, worker.UnknownRecord},
-		{"missing documents", func(_ *worker.Commit, r *worker.Record) { r.MissingParts = []string{"line-1"} }, worker.Incomplete},
+		{"a claim of another key", func(_ *worker.Commit, r *worker.Record) {
+			r.Key = "n"
+			r.Claim = &worker.ClaimRecord{}
+		}, worker.OtherKey},
+		{"a claim in a record of a later version", func(_ *worker.Commit, r *worker.Record) {
+			r.Unknown = "version 2"
+			r.Claim = &worker.ClaimRecord{}
+		}, worker.UnknownRecord},
+		{
+			"missing documents",
+			func(_ *worker.Commit, r *worker.Record) { r.MissingParts = []string{"line-1"} },
+			worker.Incomplete,
+		},
 	}
 
 	for _, tt := range tests {
@@ -82,8 +165,17 @@ func TestJudge_UnknownRecordIsRetried(t *testing.T) {
 	p := newPipeline(t, mem, nil)
 	m := received("m", `{"n":1}`)
 	first := p.Process(t.Context(), m)
-	mem.Plant("m", worker.Record{Key: "m", Attempt: first.Commit.Attempt, Fingerprint: &first.Commit.Fingerprint, Unknown: "version 2"})
-	for name, r := range map[string]worker.Result{"process": p.Process(t.Context(), m), "preview": p.Preview(t.Context(), m)} {
+	mem.Plant("m", worker.Record{
+		Key:         "m",
+		Attempt:     first.Commit.Attempt,
+		Fingerprint: &first.Commit.Fingerprint,
+		Unknown:     "version 2",
+	})
+
+	for name, r := range map[string]worker.Result{
+		"process": p.Process(t.Context(), m),
+		"preview": p.Preview(t.Context(), m),
+	} {
 		require.Equal(t, worker.UnknownRecord, r.Judgement, name)
 		require.Equal(t, worker.CauseUncertain, r.Cause, name)
 		require.Equal(t, reason.StoredRecordUnknown, r.Reason, name)
@@ -98,12 +190,10 @@ func TestJudge_UnknownRecordIsRetried(t *testing.T) {
 		e.await(time.Hour, "dead-lettered", func() bool { return len(e.deadLetters()) == 1 })
 		require.Equal(e, reason.StoredRecordUnknown, e.deadLetters()[0].DeadLetterReason)
 		require.Equal(e, 2, e.count(worker.EventAbandoned))
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-// TestJudge_UsesStoredParameters runs the real pipeline with another
-// configuration than the one that stored.
 func TestJudge_UsesStoredParameters(t *testing.T) {
 	mem := storetest.NewMem()
 	ignoring := admission.Config{Ignore: []string{"/sentAt"}}
@@ -122,6 +212,7 @@ func TestJudge_Redelivery(t *testing.T) {
 	p := newPipeline(t, mem, nil)
 	m := received("m", `{"n":1}`)
 	require.Equal(t, worker.Created, p.Process(t.Context(), m).Judgement)
+
 	again := p.Process(t.Context(), m)
 	require.Equal(t, worker.Redelivered, again.Judgement)
 	require.True(t, again.Committed())
@@ -137,9 +228,11 @@ func TestJudge_NamesOtherProgram(t *testing.T) {
 	}
 	require.Equal(t, worker.Created, process("orders").Judgement)
 	require.Empty(t, process("orders").Detail)
+
 	again := process("payments")
 	require.Equal(t, worker.Duplicate, again.Judgement)
-	require.Contains(t, again.Detail, "The program orders already committed this message, so payments skipped it as a duplicate.")
+	require.Contains(t, again.Detail,
+		"The program orders already committed this message, so payments skipped it as a duplicate.")
 }
 
 func TestCommit_RequiresSufficientLock(t *testing.T) {
@@ -160,10 +253,11 @@ func TestCommit_RequiresSufficientLock(t *testing.T) {
 			time.Sleep(18 * time.Second) // two seconds of the lock are left
 			return order(ctx, m)
 		})
-		w := e.startOver(worker.Config{LockDuration: 20 * time.Second, StoreTimeout: 10 * time.Second}, b)
+
+		w := e.startWithBroker(worker.Config{LockDuration: 20 * time.Second, StoreTimeout: 10 * time.Second}, b)
 		e.await(time.Minute, "finished", func() bool { return e.count(worker.EventFinished) == 1 })
 		require.Zero(e, e.mem.Len())
 		require.Equal(e, worker.CauseLockTooShort, e.seen(worker.EventFinished)[0].Cause)
-		e.end(w)
+		e.stop(w)
 	})
 }

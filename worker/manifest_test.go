@@ -79,7 +79,8 @@ func (e manifestEnv) process(c worker.Config, id, body string, enqueued time.Tim
 
 func TestManifest_OneOfRacingConfigurationsWins(t *testing.T) {
 	withManifestEnv(t, func(t *testing.T, e manifestEnv) {
-		e.Services.Account.Faults().Add(fault.On(history.CreateDocument).Key("~manifest.1").Times(2).After(fault.DropReply()))
+		e.Services.Account.Faults().Add(fault.On(history.CreateDocument).Key("~manifest.1").Times(2).
+			After(fault.DropReply()))
 
 		var workers []<-chan error
 		for i := range 6 {
@@ -156,9 +157,12 @@ func TestManifest_OverlapNeedsTheReplacedPartitionFunction(t *testing.T) {
 	withManifestEnv(t, func(t *testing.T, e manifestEnv) {
 		computed := func(name string) worker.Config {
 			c := namedConsumer("")
-			c.Admission.Partition = admission.PartitionFunc(name, func(admission.Message) (any, error) { return name, nil })
+			c.Admission.Partition = admission.PartitionFunc(name, func(admission.Message) (any, error) {
+				return name, nil
+			})
 			return c
 		}
+
 		before, after := computed("v1"), computed("v2")
 		require.NoError(t, e.migrate(before))
 		require.Equal(t, worker.Created, e.process(before, "m1", `{}`, time.Now()).Judgement)

@@ -36,6 +36,7 @@ func TestOutbox_SendsMessageThatFitsOnlyAlone(t *testing.T) {
 					},
 					worker.Outgoing{Name: "small", To: "stock"},
 				)
+
 				c := sending(e)
 				c.Outbox.MaxMessageBytes = tt.limit
 
@@ -43,14 +44,16 @@ func TestOutbox_SendsMessageThatFitsOnlyAlone(t *testing.T) {
 				e.send("1", `{}`)
 				e.await(time.Minute, "drained", e.drained)
 				require.Equal(e, []string{"1~part.large", "1~part.small"}, e.arrivedAt("stock"))
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
 func TestOutbox_RejectsUnsupportedPropertiesBeforeCommit(t *testing.T) {
-	for _, value := range []any{[]byte("a"), []string{"a"}, []any{}, map[string]any{"a": 1}, strings.Repeat("x", 40_000)} {
+	for _, value := range []any{
+		[]byte("a"), []string{"a"}, []any{}, map[string]any{"a": 1}, strings.Repeat("x", 40_000),
+	} {
 		outboxBubble(t, func(e *env) {
 			h := orderSending(worker.Outgoing{Name: "x", To: "stock", Properties: map[string]any{"odd": value}})
 			p, err := worker.NewPipeline(sending(e), e.mem, h)
@@ -82,7 +85,7 @@ func TestReplayReply_DoesNotResendCommands(t *testing.T) {
 
 			require.Len(e, e.arrivedAt("stock"), 3)
 			require.Len(e, e.arrivedAt(auditPath), 1)
-			e.end(w)
+			e.stop(w)
 		})
 	}
 }

@@ -32,7 +32,7 @@ func forwardingBubble(t *testing.T, test func(e *env, start func() *running)) {
 			c.Outbox = sending(e).Outbox
 			return e.start(c)
 		})
-		e.endAll()
+		e.stopAll()
 	})
 }
 
@@ -81,7 +81,7 @@ func TestSessionOutbox_KeepsOrderThroughRestarts(t *testing.T) {
 		e.sendSessions(6, 4)
 
 		for range 6 { // twelve restarts exceed the delivery limit
-			for _, stop := range []func(*running){e.end, e.kill} {
+			for _, stop := range []func(*running){e.stop, e.kill} {
 				w := start()
 				time.Sleep(2 * time.Minute)
 				stop(w)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -22,7 +23,12 @@ import (
 // announcing stores an order and sends two commands and an event.
 func announcing(_ context.Context, m worker.Message) (worker.Effects, error) {
 	return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(
-		worker.Outgoing{Name: "reserve-1", To: "stock", Body: []byte(`{"line":1}`), Properties: map[string]any{"n": int64(1 << 60), "f": 1.5, "ok": true}},
+		worker.Outgoing{
+			Name:       "reserve-1",
+			To:         "stock",
+			Body:       []byte(`{"line":1}`),
+			Properties: map[string]any{"n": int64(1 << 60), "f": 1.5, "ok": true},
+		},
 		worker.Outgoing{Name: "reserve-2", To: "stock", Body: []byte(`{"line":2}`)},
 		worker.Outgoing{Name: "accepted", To: "events", Subject: "OrderAccepted", Body: m.Body},
 	), nil
@@ -32,8 +38,13 @@ func announcing(_ context.Context, m worker.Message) (worker.Effects, error) {
 func outboxBubble(t *testing.T, f func(e *env)) {
 	t.Helper()
 	q := servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}
-	o := servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{{}, {Name: "stock"}},
-		Topics: []servicebus.Topic{{Name: "events", Subscriptions: []servicebus.Subscription{{Queue: withName(q, "audit")}}}}}}
+	o := servicebus.Options{Config: servicebus.Config{
+		Queues: []servicebus.Queue{{}, {Name: "stock"}},
+		Topics: []servicebus.Topic{
+			{Name: "events", Subscriptions: []servicebus.Subscription{{Queue: withName(q, "audit")}}},
+		},
+	}}
+
 	bubbleWith(t, o, func(e *env) {
 		e.handler = worker.HandlerFunc(announcing)
 		f(e)
@@ -47,16 +58,22 @@ func withName(q servicebus.Queue, name string) servicebus.Queue {
 
 // sending returns a config whose messages go to the destinations of the bubble.
 func sending(e *env) worker.Config {
-	return worker.Config{Outbox: worker.OutboxConfig{Sender: worker.NewSender(e.client), Destinations: []string{"Events", "stock", "gone"}}}
+	return worker.Config{
+		Outbox: worker.OutboxConfig{
+			Sender:       worker.NewSender(e.client),
+			Destinations: []string{"Events", "stock", "gone"},
+		},
+	}
 }
 
-func every(worker.Unsent) bool { return true }
+func anyOutbox(worker.Unsent) bool { return true }
 
 // arrivedAt returns the MessageIds at a queue or subscription in order, including duplicates.
 func (e *env) arrivedAt(entity string) []string {
 	e.Helper()
 	all, err := e.broker.Messages(entity)
 	require.NoError(e, err)
+
 	var ids []string
 	for _, m := range all {
 		ids = append(ids, m.Key)
@@ -84,18 +101,21 @@ func TestOutbox_SendsAfterCommit(t *testing.T) {
 		w := e.start(sending(e))
 		e.send("1", `{"amount":40}`)
 		e.await(time.Minute, "drained", e.drained)
+
 		require.Equal(e, []string{"1~part.accepted"}, e.arrivedAt(auditPath))
 		require.Equal(e, []string{"1~part.reserve-1", "1~part.reserve-2"}, e.arrivedAt("stock"))
 		_, err := e.mem.Pending(e.Context(), "", "1")
-		require.ErrorIs(e, err, worker.ErrNotFound, "nothing is left")
+		require.ErrorIs(e, err, worker.ErrNotFound, "the outbox is deleted")
 		require.Equal(e, 3, e.seen(worker.EventSent)[0].Messages)
+
 		e.send("1", `{"amount":40}`)
 		e.await(time.Minute, "drained", e.drained)
 		require.Len(e, e.arrivedAt("stock"), 2, "a duplicate sends nothing")
+
 		e.send("1", `{"amount":41}`)
 		e.await(time.Minute, "drained", e.drained)
 		require.Len(e, e.arrivedAt("stock"), 2, "a conflict sends nothing")
-		e.end(w)
+		e.stop(w)
 	})
 }
 
@@ -106,21 +126,41 @@ func TestOutbox_PreservesMessageFields(t *testing.T) {
 			reply := worker.Reply(m, []byte("\xff\x00"))
 			reply.Properties = map[string]any{"n": int64(1 << 60), "small": int32(7), "f": 1.5, "when": at}
 			return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(reply,
-				worker.Outgoing{Name: "later", To: "stock", Subject: "S", ContentType: "application/json", Body: []byte(`{}`), ScheduledAt: at, TTL: 2 * time.Hour, ReplyTo: "orders"}), nil
+				worker.Outgoing{
+					Name:        "later",
+					To:          "stock",
+					Subject:     "S",
+					ContentType: "application/json",
+					Body:        []byte(`{}`),
+					ScheduledAt: at,
+					TTL:         2 * time.Hour,
+					ReplyTo:     "orders",
+				}), nil
 		})
 
 		w := e.start(sending(e))
 		id, to, session, correlation := "1", "stock", "s-1", "c-1"
-		e.sendAll(&azservicebus.Message{MessageID: &id, ReplyTo: &to, ReplyToSessionID: &session, CorrelationID: &correlation, Body: []byte(`{}`),
-			ApplicationProperties: map[string]any{"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}})
+		e.sendAll(&azservicebus.Message{
+			MessageID:        &id,
+			ReplyTo:          &to,
+			ReplyToSessionID: &session,
+			CorrelationID:    &correlation,
+			Body:             []byte(`{}`),
+			ApplicationProperties: map[string]any{
+				"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
+			},
+		})
+
 		e.await(time.Minute, "drained", e.drained)
 		c, err := e.client()
 		require.NoError(e, err)
+
 		r, err := c.NewReceiverForQueue("stock", nil)
 		require.NoError(e, err)
 		page, err := r.PeekMessages(e.Context(), 10, nil)
 		require.NoError(e, err)
 		require.Len(e, page, 2)
+
 		reply, later := page[0], page[1]
 		require.Equal(e, []byte("\xff\x00"), reply.Body)
 		require.Equal(e, "1", *reply.CorrelationID, "a reply is correlated by the id of its request")
@@ -134,8 +174,9 @@ func TestOutbox_PreservesMessageFields(t *testing.T) {
 		require.Equal(e, at, later.ScheduledEnqueueTime.UTC())
 		require.Equal(e, 2*time.Hour, *later.TimeToLive)
 		require.Equal(e, "orders", *later.ReplyTo)
+
 		require.NoError(e, c.Close(e.Context()))
-		e.end(w)
+		e.stop(w)
 	})
 }
 
@@ -144,26 +185,30 @@ func TestReplayReply_ResendsStoredReply(t *testing.T) {
 		runs := 0
 		e.handler = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
 			runs++
-			return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(worker.Reply(m, fmt.Appendf(nil, `{"run":%d}`, runs))).ReplayReply(time.Hour), nil
+			return worker.Create(worker.Document{Type: "order", Content: m.Body}).
+				Send(worker.Reply(m, fmt.Appendf(nil, `{"run":%d}`, runs))).
+				ReplayReply(time.Hour), nil
 		})
+
 		w := e.start(sending(e))
-		ask := func() {
+		request := func() {
 			id, to := "1", "stock"
 			e.sendAll(&azservicebus.Message{MessageID: &id, ReplyTo: &to, Body: []byte(`{}`)})
 			e.await(time.Minute, "drained", e.drained)
 		}
 
-		ask()
-		ask()
+		request()
+		request()
 		replies, err := e.broker.Messages("stock")
 		require.NoError(e, err)
 		require.Len(e, replies, 2)
 		require.Equal(e, replies[0].Message.Data, replies[1].Message.Data, "the stored reply, not a new one")
 		require.Equal(e, `{"run":1}`, string(replies[1].Message.Data[0]))
+
 		time.Sleep(2 * time.Hour)
-		ask()
-		require.Len(e, e.arrivedAt("stock"), 2, "its time is over")
-		e.end(w)
+		request()
+		require.Len(e, e.arrivedAt("stock"), 2, "the replay window has passed")
+		e.stop(w)
 	})
 }
 
@@ -176,51 +221,61 @@ type destinationFault struct {
 var destinationFaults = []destinationFault{
 	{"disabled", func(e *env) { require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled)) },
 		func(e *env) { require.NoError(e, e.broker.SetStatus("stock", servicebus.Active)) }},
-	{"without the right to send", func(e *env) { require.NoError(e, e.broker.SetRights("stock", servicebus.Listen)) },
+	{"no Send permission", func(e *env) { require.NoError(e, e.broker.SetRights("stock", servicebus.Listen)) },
 		func(e *env) { require.NoError(e, e.broker.SetRights("stock", servicebus.Manage)) }},
 	{"throttled", func(e *env) {
 		e.faults.Add(fault.On(history.Send).Entity("stock").Always().Before(fault.Reject("com.microsoft:server-busy")))
 	}, func(e *env) { e.faults.Clear() }},
-	{"silent", func(e *env) {
+	{"unresponsive", func(e *env) {
 		e.faults.Add(fault.On(history.Send).Entity("stock").Always().Before(fault.Action{Kind: fault.Silence}))
 	}, func(e *env) { e.faults.Clear(); e.broker.DropConnections() }},
 	{"full", func(e *env) {
-		e.faults.Add(fault.On(history.Send).Entity("stock").Always().Before(fault.Reject("amqp:resource-limit-exceeded")))
+		e.faults.Add(fault.On(history.Send).Entity("stock").Always().
+			Before(fault.Reject("amqp:resource-limit-exceeded")))
 	}, func(e *env) { e.faults.Clear() }},
 }
 
 func TestOutbox_IsolatesDestinationOutage(t *testing.T) {
 	t.Parallel()
+
 	for _, tt := range destinationFaults {
 		t.Run(tt.name, func(t *testing.T) {
 			outboxBubble(t, func(e *env) {
-				w := e.startProven(sending(e))
+				w := e.startWarm(sending(e))
 				tt.begin(e)
 				e.sendOrders("o-", 40)
 				e.await(5*time.Minute, "drained", e.drained)
-				require.Len(e, unique(e.arrivedAt(auditPath)), 40, "the healthy destination has got all")
+
+				require.Len(e, unique(e.arrivedAt(auditPath)), 40, "the healthy destination is unaffected")
 				require.Empty(e, e.deadLetters())
-				require.Equal(e, 1, e.maxDeliveries(), "no delivery is spent")
-				require.Len(e, e.logs.lines("destination_down"), 1, "one line for one incident")
+				require.Equal(e, 1, e.maxDeliveries(), "no redelivery")
+				require.Len(e, e.logs.lines("destination_down"), 1, "one log line per incident")
+
 				time.Sleep(50 * time.Minute)
-				require.Len(e, e.arrivedAt(auditPath), 40, "the healthy destination gets no copy with each try of the other")
+				require.Len(e, e.arrivedAt(auditPath), 40, "retries do not resend to the healthy destination")
 				time.Sleep(10 * time.Minute)
+
 				require.Empty(e, e.arrivedAt("stock"))
 				require.NotEmpty(e, e.logs.lines("outbox_waiting"))
 				require.Greater(e, e.seen(worker.EventWaiting)[len(e.seen(worker.EventWaiting))-1].Lag, 50*time.Minute)
+
 				tt.end(e)
 				e.await(5*time.Minute, "all sent", func() bool { return len(unique(e.arrivedAt("stock"))) == 80 })
 				time.Sleep(10 * time.Minute)
-				left, err := e.mem.Overdue(e.Context(), 0, 1000, every)
+				left, err := e.mem.Overdue(e.Context(), 0, 1000, anyOutbox)
 				require.NoError(e, err)
 				require.Empty(e, left)
 				require.Len(e, e.logs.lines("destination_up"), 1)
 				require.Empty(e, e.deadLetters())
+
 				for i := range 40 {
-					require.Less(e, indexOf(e.arrivedAt("stock"), fmt.Sprintf("o-%d~part.reserve-1", i)), indexOf(e.arrivedAt("stock"), fmt.Sprintf("o-%d~part.reserve-2", i)), "in order")
+					arrived := e.arrivedAt("stock")
+					first := slices.Index(arrived, fmt.Sprintf("o-%d~part.reserve-1", i))
+					second := slices.Index(arrived, fmt.Sprintf("o-%d~part.reserve-2", i))
+					require.Less(e, first, second, "in order")
 				}
 
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
@@ -228,134 +283,79 @@ func TestOutbox_IsolatesDestinationOutage(t *testing.T) {
 
 // Messages without a session go to a queue that requires one.
 func TestOutbox_IsolatesRejectedMessages(t *testing.T) {
-	o := servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{{}, {Name: "stock", RequiresSession: true}}}}
+	o := servicebus.Options{
+		Config: servicebus.Config{Queues: []servicebus.Queue{{}, {Name: "stock", RequiresSession: true}}},
+	}
+
 	bubbleWith(t, o, func(e *env) {
 		e.handler = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
 			return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(
-				worker.Outgoing{Name: "odd", To: "stock"}, worker.Outgoing{Name: "odder", To: "stock"}, worker.Outgoing{Name: "reserve", To: "stock", SessionID: strings.Repeat("ü", 128)}).ReplayReply(time.Hour), nil
+				worker.Outgoing{Name: "odd", To: "stock"}, worker.Outgoing{Name: "odder", To: "stock"},
+				worker.Outgoing{Name: "reserve", To: "stock", SessionID: strings.Repeat("ü", 128)}).
+				ReplayReply(time.Hour), nil
 		})
+
 		w := e.start(sending(e))
 		for i := range 20 {
 			e.send(strconv.Itoa(i), `{}`)
 			time.Sleep(time.Second)
 		}
 
-		require.Len(e, e.arrivedAt("stock"), 20, "all that can be taken")
+		require.Len(e, e.arrivedAt("stock"), 20, "valid messages are sent")
 		time.Sleep(50 * time.Minute)
 		require.Len(e, e.arrivedAt("stock"), 20, "no copies")
-		left, err := e.mem.Overdue(e.Context(), 0, 100, every)
+
+		left, err := e.mem.Overdue(e.Context(), 0, 100, anyOutbox)
 		require.NoError(e, err)
 		require.Len(e, left, 20)
-		require.Len(e, left[0].Messages, 2, "what was not taken is kept")
+		require.Len(e, left[0].Messages, 2, "rejected messages stay in the outbox")
 		require.Empty(e, e.logs.lines("destination_down"))
 		require.Contains(e, e.logs.lines("outbox_waiting")[0]["error"], "session id")
-		e.end(w)
-	})
-}
-
-func indexOf(all []string, s string) int {
-	for i, each := range all {
-		if each == s {
-			return i
-		}
-	}
-	return -1
-}
-
-func TestRelay_OnlyOneReplicaSends(t *testing.T) {
-	outboxBubble(t, func(e *env) {
-		first, second := e.start(sending(e)), e.start(sending(e))
-		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
-		e.sendOrders("o-", 20)
-		e.await(5*time.Minute, "drained", e.drained)
-		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
-		e.await(10*time.Minute, "all sent", func() bool { return len(unique(e.arrivedAt("stock"))) == 40 })
-		time.Sleep(10 * time.Minute)
-		require.Len(e, e.arrivedAt("stock"), 40, "nothing is sent twice on purpose")
-		e.end(first)
-		e.end(second)
-	})
-}
-
-func TestRelay_SkipsForeignDestinations(t *testing.T) {
-	outboxBubble(t, func(e *env) {
-		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
-		w := e.start(sending(e))
-		e.send("1", `{}`)
-		e.await(time.Minute, "drained", e.drained)
-		e.end(w)
-		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
-		other := sending(e)
-		other.Outbox.Destinations = []string{"parcels"}
-		w = e.start(other)
-		time.Sleep(time.Hour)
-		require.Empty(e, e.arrivedAt("stock"), "a queue of this name may be another one in its namespace")
-		require.Contains(e, e.logs.lines("outbox_waiting")[0]["error"], "WORKER_DESTINATIONS")
-		left, err := e.mem.Overdue(e.Context(), time.Hour, 10, every)
-		require.NoError(e, err)
-		require.Len(e, left, 1, "it was not even touched")
-		e.end(w)
-	})
-}
-
-func TestRelay_RejectsStaleOutbox(t *testing.T) {
-	outboxBubble(t, func(e *env) {
-		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
-		w := e.start(sending(e))
-		e.send("1", `{}`)
-		e.await(time.Minute, "drained", e.drained)
-		e.end(w)
-		left, err := e.mem.Overdue(e.Context(), 0, 10, every)
-		require.NoError(e, err)
-		require.Len(e, left, 1)
-		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
-		c := sending(e)
-		p, err := worker.NewPipeline(c, e.mem, e.handler)
-		require.NoError(e, err)
-		_, err = p.Relay(e.Context(), left[0])
-		require.NoError(e, err)
-		_, err = p.Relay(e.Context(), left[0])
-		var moved *worker.StateMovedError
-		require.ErrorAs(e, err, &moved)
-		require.Len(e, e.arrivedAt("stock"), 2)
-		require.NoError(e, c.Outbox.Sender.Close(e.Context()))
+		e.stop(w)
 	})
 }
 
 func TestOutbox_StaleMessageSendsNothing(t *testing.T) {
 	outboxBubble(t, func(e *env) {
 		e.handler = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
-			return worker.Apply(worker.Upsert("p", []byte(`{"v":1}`))).SetVersion("p", "/v", 1).Send(worker.Outgoing{Name: "x", To: "stock", Body: m.Body}), nil
+			return worker.Apply(worker.Upsert("p", []byte(`{"v":1}`))).SetVersion("p", "/v", 1).
+				Send(worker.Outgoing{Name: "x", To: "stock", Body: m.Body}), nil
 		})
-		e.ignored = func(string) bool { return true } // its record alone is committed, which the history of this store does not show
+
+		e.ignored = func(string) bool { return true } // the history omits record-only commits
 		w := e.start(sending(e))
 		e.mem.Put("1", "p", []byte(`{"v":7}`))
 		e.send("1", `{}`)
 		e.await(time.Minute, "drained", e.drained)
 		require.Equal(e, 1, e.count(worker.EventStale))
+
 		time.Sleep(10 * time.Minute)
 		require.Empty(e, e.arrivedAt("stock"))
-		e.end(w)
+		e.stop(w)
 	})
 }
 
 func TestOutbox_ReportsMissingDestination(t *testing.T) {
 	outboxBubble(t, func(e *env) {
 		e.handler = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
-			return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(worker.Outgoing{Name: "x", To: "gone", Body: m.Body}), nil
+			return worker.Create(worker.Document{Type: "order", Content: m.Body}).
+				Send(worker.Outgoing{Name: "x", To: "gone", Body: m.Body}), nil
 		})
+
 		w := e.start(sending(e))
 		e.sendOrders("o-", 3)
 		e.await(5*time.Minute, "drained", e.drained)
+
 		require.Empty(e, e.deadLetters())
 		require.Equal(e, 3, e.mem.Len())
 		lines := e.logs.lines("destination_down")
 		require.Len(e, lines, 1)
 		require.Contains(e, lines[0]["detail"], "gone")
-		left, err := e.mem.Overdue(e.Context(), 0, 10, every)
+
+		left, err := e.mem.Overdue(e.Context(), 0, 10, anyOutbox)
 		require.NoError(e, err)
 		require.Len(e, left, 3)
-		e.end(w)
+		e.stop(w)
 	})
 }
 
@@ -373,37 +373,84 @@ func TestOutbox_RejectsInvalidMessages(t *testing.T) {
 		want    string
 	}{
 		{"without a name", with(func(o *worker.Outgoing) { o.Name = "" }), "Name"},
-		{"to nowhere", with(func(o *worker.Outgoing) { o.To = "" }), "no To"},
-		{"to a queue that the program does not send to", with(func(o *worker.Outgoing) { o.To = "payments" }), "a destination that is not configured"},
+		{"no destination", with(func(o *worker.Outgoing) { o.To = "" }), "no To"},
+		{
+			"undeclared destination",
+			with(func(o *worker.Outgoing) { o.To = "payments" }),
+			"a destination that is not configured",
+		},
 		{"too large", with(func(o *worker.Outgoing) { o.Body = make([]byte, 300<<10) }), "by reference"},
-		{"too large by its properties", with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": strings.Repeat("x", 300<<10)} }), "by reference"},
-		{"too large by its properties for any destination", with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": strings.Repeat("x", 62<<10)} }), "in the Body"},
-		{"a property of no type of AMQP", with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": struct{}{}} }), "AMQP"},
-		{"a session that is too long", with(func(o *worker.Outgoing) { o.SessionID = strings.Repeat("s", 129) }), "Shorten"},
-		{"a session that is too long in UTF-16", with(func(o *worker.Outgoing) { o.SessionID = strings.Repeat("😀", 65) }), "Shorten"},
-		{"a partition key beside another session", with(func(o *worker.Outgoing) { o.SessionID, o.PartitionKey = "a", "b" }), "PartitionKey"},
+		{
+			"properties exceed the message limit",
+			with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": strings.Repeat("x", 300<<10)} }),
+			"by reference",
+		},
+		{
+			"properties exceed the header limit",
+			with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": strings.Repeat("x", 62<<10)} }),
+			"in the Body",
+		},
+		{
+			"unsupported property type",
+			with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": struct{}{}} }),
+			"AMQP",
+		},
+		{
+			"a session that is too long",
+			with(func(o *worker.Outgoing) { o.SessionID = strings.Repeat("s", 129) }),
+			"Shorten",
+		},
+		{
+			"a session that is too long in UTF-16",
+			with(func(o *worker.Outgoing) { o.SessionID = strings.Repeat("😀", 65) }),
+			"Shorten",
+		},
+		{"partition key differs from session ID", with(func(o *worker.Outgoing) {
+			o.SessionID = "a"
+			o.PartitionKey = "b"
+		}), "PartitionKey"},
 		{"a negative time to live", with(func(o *worker.Outgoing) { o.TTL = -1 }), "time to live"},
-		{"a time to live that would arrive as a shorter one", with(func(o *worker.Outgoing) { o.TTL = 60 * 24 * time.Hour }), "49 days"},
-		{"a time to live that would arrive as none", with(func(o *worker.Outgoing) { o.TTL = time.Microsecond }), "from 1ms"},
+		{"TTL overflows", with(func(o *worker.Outgoing) { o.TTL = 60 * 24 * time.Hour }), "49 days"},
+		{"TTL rounds to zero", with(func(o *worker.Outgoing) { o.TTL = time.Microsecond }), "from 1ms"},
 		{"a subject that is not UTF-8", with(func(o *worker.Outgoing) { o.Subject = "\xff" }), "UTF-8"},
-		{"a property that is not UTF-8", with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": "\xff"} }), "UTF-8"},
-		{"a property whose name is not UTF-8", with(func(o *worker.Outgoing) { o.Properties = map[string]any{"\xff": "x"} }), "UTF-8"},
-		{"a time that no calendar has", with(func(o *worker.Outgoing) { o.ScheduledAt = time.Unix(1<<40, 0) }), "not a time"},
-		{"two of one name", worker.Create(worker.Document{Type: "order", Content: []byte(`{}`)}).Send(ok, ok), "unique"},
+		{
+			"a property that is not UTF-8",
+			with(func(o *worker.Outgoing) { o.Properties = map[string]any{"x": "\xff"} }),
+			"UTF-8",
+		},
+		{
+			"a property whose name is not UTF-8",
+			with(func(o *worker.Outgoing) { o.Properties = map[string]any{"\xff": "x"} }),
+			"UTF-8",
+		},
+		{
+			"scheduled time out of range",
+			with(func(o *worker.Outgoing) { o.ScheduledAt = time.Unix(1<<40, 0) }),
+			"not a time",
+		},
+		{"duplicate name", worker.Create(worker.Document{Type: "order", Content: []byte(`{}`)}).Send(ok, ok), "unique"},
 		{"without a record", worker.Apply(worker.Upsert("a", []byte(`{}`))).Send(ok).WithoutRecord(), "WithoutRecord"},
 		{"with an Ignore", worker.Ignore("NotOurs").Send(ok), "Ignore"},
-		{"a replay of nothing", worker.Create(worker.Document{Type: "order", Content: []byte(`{}`)}).ReplayReply(time.Hour), "ReplayReply"},
+		{
+			"ReplayReply without messages",
+			worker.Create(worker.Document{Type: "order", Content: []byte(`{}`)}).ReplayReply(time.Hour),
+			"ReplayReply",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			outboxBubble(t, func(e *env) {
-				e.handler = worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) { return tt.effects, nil })
+				e.handler = worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
+					return tt.effects, nil
+				})
+
 				e.send("1", `{}`)
 				w := e.start(sending(e))
 				e.await(time.Hour, "dead-lettered", func() bool { return len(e.deadLetters()) == 1 })
+
 				require.Equal(e, "InvalidEffects", e.deadLetters()[0].DeadLetterReason)
 				require.Contains(e, e.deadLetters()[0].DeadLetterErrorDescription, tt.want)
 				require.Zero(e, e.mem.Len())
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
@@ -412,18 +459,21 @@ func TestOutbox_RejectsInvalidMessages(t *testing.T) {
 func TestOutbox_RetriesUndeclaredDestination(t *testing.T) {
 	outboxBubble(t, func(e *env) {
 		e.handler = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
-			return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(worker.Outgoing{Name: "x", To: "stock"}), nil
+			return worker.Create(worker.Document{Type: "order", Content: m.Body}).
+				Send(worker.Outgoing{Name: "x", To: "stock"}), nil
 		})
+
 		e.sendOrders("o-", 500)
-		forgotten := e.start(worker.Config{})
+		unconfigured := e.start(worker.Config{})
 		time.Sleep(10 * time.Minute)
+
 		require.Less(e, len(e.deadLetters()), 50)
 		require.Len(e, e.logs.lines("handler_outage"), 1)
-		e.end(forgotten)
+		e.stop(unconfigured)
 		w := e.start(sending(e))
 		e.await(10*time.Minute, "drained", e.drained)
 		require.Len(e, unique(e.arrivedAt("stock")), 500-len(e.deadLetters()))
-		e.end(w)
+		e.stop(w)
 	})
 }
 
@@ -432,68 +482,35 @@ func TestReply_RejectsUndeclaredAddress(t *testing.T) {
 		e.handler = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
 			return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(worker.Reply(m, m.Body)), nil
 		})
+
 		id, to := "1", "elsewhere"
 		e.sendAll(&azservicebus.Message{MessageID: &id, ReplyTo: &to, Body: []byte(`{}`)})
 		w := e.start(sending(e))
 		e.await(time.Second, "dead-lettered", func() bool { return len(e.deadLetters()) == 1 })
-		require.Contains(e, e.deadLetters()[0].DeadLetterErrorDescription, "is a reply to a destination that is not configured")
-		e.end(w)
-	})
-}
-
-// lossyOutbox injects errors into Sent.
-type lossyOutbox struct {
-	*storetest.Faulty
-	sent func() error
-}
-
-func (l lossyOutbox) Sent(ctx context.Context, u worker.Unsent) error {
-	if err := l.sent(); err != nil {
-		return err
-	}
-	return l.Faulty.Sent(ctx, u)
-}
-
-// Without the delete permission, each process sends an outbox only once.
-func TestRelay_RemembersUnrecordedSends(t *testing.T) {
-	outboxBubble(t, func(e *env) {
-		w, err := worker.New(worker.Config{Observer: e, Outbox: sending(e).Outbox}, worker.NewBroker(e.client, "orders"), lossyOutbox{e.store, func() error {
-			return &worker.MisconfiguredError{Cause: errors.New("no right to delete")}
-		}}, e.handler)
-		require.NoError(e, err)
-		ctx, cancel := context.WithCancel(e.Context())
-		done := make(chan struct{})
-		go func() { defer close(done); _ = w.Run(ctx) }()
-		e.send("1", `{}`)
-		e.await(time.Minute, "drained", e.drained)
-		time.Sleep(30 * time.Minute)
-		require.Len(e, e.arrivedAt("stock"), 2)
-		require.ErrorContains(e, e.seen(worker.EventWaiting)[0].Err, "no right to delete")
-		cancel()
-		<-done
-		other := e.start(sending(e))
-		e.await(5*time.Minute, "relayed", func() bool { return e.count(worker.EventRelayed) == 1 })
-		require.Len(e, e.arrivedAt("stock"), 4)
-		require.Len(e, unique(e.arrivedAt("stock")), 2)
-		time.Sleep(10 * time.Minute)
-		require.Len(e, e.arrivedAt("stock"), 4, "and no more once it is recorded")
-		e.end(other)
+		require.Contains(e, e.deadLetters()[0].DeadLetterErrorDescription,
+			"is a reply to a destination that is not configured")
+		e.stop(w)
 	})
 }
 
 func TestOutbox_IsKeptWithoutSender(t *testing.T) {
 	mem := storetest.NewMem()
-	away := worker.NewSender(func() (*azservicebus.Client, error) { return nil, errors.New("away") })
-	sends, err := worker.NewPipeline(worker.Config{Outbox: worker.OutboxConfig{Sender: away, Destinations: []string{"stock", "events"}}}, mem, worker.HandlerFunc(announcing))
+	unreachable := worker.NewSender(func() (*azservicebus.Client, error) { return nil, errors.New("unreachable") })
+	sends, err := worker.NewPipeline(worker.Config{
+		Outbox: worker.OutboxConfig{Sender: unreachable, Destinations: []string{"stock", "events"}},
+	}, mem, worker.HandlerFunc(announcing))
 	require.NoError(t, err)
+
 	r := sends.Process(t.Context(), received("m", `{}`))
 	require.True(t, r.Committed() && r.Unsent)
 	other := newPipeline(t, mem, nil)
 	r = other.Process(t.Context(), received("m", `{}`))
 	require.True(t, r.Judgement == worker.Duplicate && r.Unsent)
-	overdue, err := mem.Overdue(t.Context(), 0, 10, every)
+
+	overdue, err := mem.Overdue(t.Context(), 0, 10, anyOutbox)
 	require.NoError(t, err)
 	require.Len(t, overdue, 1)
+
 	_, err = other.Relay(t.Context(), overdue[0])
 	require.EqualError(t, err, "this program has no sender. Set Config.Outbox or WORKER_DESTINATIONS")
 }

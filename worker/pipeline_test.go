@@ -17,9 +17,15 @@ import (
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-// received is a message of its own, whatever its id.
+// received returns a message with a random sequence number, so a repeated ID is a resend rather
+// than a redelivery.
 func received(id, body string) *azservicebus.ReceivedMessage {
-	return &azservicebus.ReceivedMessage{MessageID: id, Body: []byte(body), SequenceNumber: new(rand.Int64N(1<<40) + 1), EnqueuedTime: new(time.Now())}
+	return &azservicebus.ReceivedMessage{
+		MessageID:      id,
+		Body:           []byte(body),
+		SequenceNumber: new(rand.Int64N(1<<40) + 1),
+		EnqueuedTime:   new(time.Now()),
+	}
 }
 
 func newPipeline(t *testing.T, s worker.Store, h worker.HandlerFunc) *worker.Pipeline {
@@ -45,7 +51,7 @@ func TestProcess_SettlesNothing(t *testing.T) {
 
 	again := p.Process(t.Context(), received("m", `{"n":1.0}`))
 	require.Equal(t, worker.Duplicate, again.Judgement)
-	require.NotEqual(t, first.Commit.Attempt, again.Commit.Attempt, "every delivery has a nonce of its own")
+	require.NotEqual(t, first.Commit.Attempt, again.Commit.Attempt, "each delivery has a new attempt ID")
 
 	other := p.Process(t.Context(), received("m", `{"n":2,"x":[1]}`))
 	require.Equal(t, worker.CauseConflict, other.Cause)
@@ -65,6 +71,7 @@ func TestPreview_HasNoEffects(t *testing.T) {
 	p := newPipeline(t, mem, func(context.Context, worker.Message) (worker.Effects, error) {
 		return worker.Effects{}, errors.New("the handler was called")
 	})
+
 	nothing := p.Preview(t.Context(), received("m", `{"n":1}`))
 	require.Zero(t, nothing.Cause)
 	require.Zero(t, nothing.Judgement)
@@ -90,14 +97,44 @@ func TestProcess_ClassifiesStoreErrors(t *testing.T) {
 		reason string
 		after  time.Duration
 	}{
-		{"unavailable with a hint", storetest.Fault{Err: &worker.UnavailableError{Cause: cause, RetryAfter: time.Second}}, worker.CauseUnavailable, "", time.Second},
-		{"unavailable, wrapped", storetest.Fault{Err: errors.Join(cause, &worker.UnavailableError{Cause: cause})}, worker.CauseUnavailable, "", 0},
-		{"misconfigured", storetest.Fault{Err: &worker.MisconfiguredError{Cause: cause, Fix: "Do this."}}, worker.CauseMisconfigured, "", 0},
-		{"unstorable", storetest.Fault{Err: &worker.UnstorableError{Reason: reason.TooLarge, Detail: "3 MB"}}, worker.CauseUnstorable, reason.TooLarge, 0},
-		{"uncertain", storetest.Fault{Err: &worker.UncertainError{Reason: reason.ConflictUnread, Detail: "gone"}}, worker.CauseUncertain, reason.ConflictUnread, 0},
+		{
+			"unavailable with Retry-After",
+			storetest.Fault{Err: &worker.UnavailableError{Cause: cause, RetryAfter: time.Second}},
+			worker.CauseUnavailable,
+			"",
+			time.Second,
+		},
+		{
+			"unavailable, wrapped",
+			storetest.Fault{Err: errors.Join(cause, &worker.UnavailableError{Cause: cause})},
+			worker.CauseUnavailable,
+			"",
+			0,
+		},
+		{
+			"misconfigured",
+			storetest.Fault{Err: &worker.MisconfiguredError{Cause: cause, Fix: "Do this."}},
+			worker.CauseMisconfigured,
+			"",
+			0,
+		},
+		{
+			"unstorable",
+			storetest.Fault{Err: &worker.UnstorableError{Reason: reason.TooLarge, Detail: "3 MB"}},
+			worker.CauseUnstorable,
+			reason.TooLarge,
+			0,
+		},
+		{
+			"uncertain",
+			storetest.Fault{Err: &worker.UncertainError{Reason: reason.ConflictUnread, Detail: "gone"}},
+			worker.CauseUncertain,
+			reason.ConflictUnread,
+			0,
+		},
 		{"a panic", storetest.Fault{Panic: "nil map"}, worker.CauseUncertain, reason.NeverStorable, 0},
-		{"an error of no class", storetest.Fault{Err: cause}, worker.CauseUnavailable, "", 0},
-		{"a context error of its own", storetest.Fault{Err: context.DeadlineExceeded}, worker.CauseUnavailable, "", 0},
+		{"unclassified error", storetest.Fault{Err: cause}, worker.CauseUnavailable, "", 0},
+		{"the store's own deadline", storetest.Fault{Err: context.DeadlineExceeded}, worker.CauseUnavailable, "", 0},
 	}
 
 	for _, tt := range tests {
@@ -109,6 +146,7 @@ func TestProcess_ClassifiesStoreErrors(t *testing.T) {
 			require.Equal(t, tt.reason, r.Reason)
 			require.Equal(t, tt.after, r.RetryAfter)
 			require.Error(t, r.Err)
+
 			if tt.reason != "" {
 				require.NotEmpty(t, r.Detail)
 			}
@@ -117,15 +155,15 @@ func TestProcess_ClassifiesStoreErrors(t *testing.T) {
 }
 
 func TestProcess_EmptyOutcomeIsUncertain(t *testing.T) {
-	r := newPipeline(t, senseless{storetest.NewMem()}, nil).Process(t.Context(), received("m", `{"n":1}`))
+	r := newPipeline(t, emptyOutcomeStore{storetest.NewMem()}, nil).Process(t.Context(), received("m", `{"n":1}`))
 	require.Equal(t, worker.CauseUncertain, r.Cause)
 	require.Equal(t, reason.ConflictUnread, r.Reason)
 }
 
-// senseless answers neither that it created anything nor what stands in the way.
-type senseless struct{ worker.Store }
+// emptyOutcomeStore reports neither a create nor a conflicting record.
+type emptyOutcomeStore struct{ worker.Store }
 
-func (senseless) Commit(context.Context, worker.Commit) (worker.Outcome, error) {
+func (emptyOutcomeStore) Commit(context.Context, worker.Commit) (worker.Outcome, error) {
 	return worker.Outcome{Calls: 1}, nil
 }
 
@@ -133,27 +171,30 @@ func TestProcess_InvalidDocuments(t *testing.T) {
 	good := worker.Document{Type: "order", Content: []byte(`{}`)}
 	line := worker.Document{Name: "line-1", Type: "line", Content: []byte(`{}`)}
 	for name, documents := range map[string][]worker.Document{
-		"none":              {},
-		"a named guard":     {line},
-		"a nameless line":   {good, good},
-		"one name twice":    {good, line, line},
-		"no type":           {{Content: []byte(`{}`)}},
-		"no content":        {{Type: "order"}},
-		"a list":            {{Type: "order", Content: []byte(`[{}]`)}},
-		"a text":            {{Type: "order", Content: []byte(`"{}"`)}},
-		"half an object":    {{Type: "order", Content: []byte(`{"a":1`)}},
-		"half a second":     {{Type: "order", Content: []byte(`{}`), TTL: time.Second / 2}},
-		"a negative life":   {{Type: "order", Content: []byte(`{}`), TTL: -time.Second}},
-		"a line of no type": {good, {Name: "x", Content: []byte(`{}`)}},
+		"none":                 {},
+		"named first document": {line},
+		"unnamed line":         {good, good},
+		"duplicate name":       {good, line, line},
+		"no type":              {{Content: []byte(`{}`)}},
+		"no content":           {{Type: "order"}},
+		"array":                {{Type: "order", Content: []byte(`[{}]`)}},
+		"string":               {{Type: "order", Content: []byte(`"{}"`)}},
+		"truncated object":     {{Type: "order", Content: []byte(`{"a":1`)}},
+		"sub-second TTL":       {{Type: "order", Content: []byte(`{}`), TTL: time.Second / 2}},
+		"negative TTL":         {{Type: "order", Content: []byte(`{}`), TTL: -time.Second}},
+		"untyped line":         {good, {Name: "x", Content: []byte(`{}`)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := storetest.NewFaulty(storetest.NewMem())
-			p := newPipeline(t, s, func(context.Context, worker.Message) (worker.Effects, error) { return worker.Create(documents...), nil })
+			p := newPipeline(t, s, func(context.Context, worker.Message) (worker.Effects, error) {
+				return worker.Create(documents...), nil
+			})
+
 			r := p.Process(t.Context(), received("m", `{"n":1}`))
 			require.Equal(t, worker.CauseInvalidEffects, r.Cause)
 			require.Equal(t, reason.InvalidEffects, r.Reason)
 			require.Contains(t, r.Detail, "The handler returned ")
-			require.Zero(t, s.Commits(), "the store was not asked")
+			require.Zero(t, s.Commits(), "no commit was attempted")
 		})
 	}
 }
@@ -171,9 +212,16 @@ func TestProcess_EmptyResultAfterTimeout(t *testing.T) {
 func TestProcess_StoreRejectsEffects(t *testing.T) {
 	s := storetest.NewFaulty(storetest.NewMem())
 	s.OnCommit(func(int, worker.Commit) *storetest.Fault {
-		return &storetest.Fault{Err: &worker.UnstorableError{Reason: reason.InvalidEffects, Detail: "The handler returned a reserved type."}}
+		return &storetest.Fault{
+			Err: &worker.UnstorableError{
+				Reason: reason.InvalidEffects,
+				Detail: "The handler returned a reserved type.",
+			},
+		}
 	})
-	require.Equal(t, worker.CauseInvalidEffects, newPipeline(t, s, nil).Process(t.Context(), received("m", `{"n":1}`)).Cause)
+
+	require.Equal(t, worker.CauseInvalidEffects,
+		newPipeline(t, s, nil).Process(t.Context(), received("m", `{"n":1}`)).Cause)
 }
 
 func TestReject_SanitisesCode(t *testing.T) {
@@ -186,10 +234,12 @@ func TestReject_SanitisesCode(t *testing.T) {
 		strings.Repeat("a1", 100): strings.Repeat("a1", 32),
 	} {
 		for name, err := range map[string]error{
-			"by the function": worker.Reject(given, errors.New("no")),
-			"by hand":         &worker.RejectError{Reason: given, Err: errors.New("no")},
+			"Reject":         worker.Reject(given, errors.New("no")),
+			"struct literal": &worker.RejectError{Reason: given, Err: errors.New("no")},
 		} {
-			p := newPipeline(t, storetest.NewMem(), func(context.Context, worker.Message) (worker.Effects, error) { return worker.Effects{}, err })
+			p := newPipeline(t, storetest.NewMem(), func(context.Context, worker.Message) (worker.Effects, error) {
+				return worker.Effects{}, err
+			})
 			require.Equal(t, want, p.Process(t.Context(), received("m", `{"n":1}`)).Reason, "%q %s", given, name)
 		}
 	}
@@ -200,7 +250,9 @@ func TestHandlerErrors_NilCause(t *testing.T) {
 		worker.CauseRejected:   &worker.RejectError{},
 		worker.CauseRetryLater: &worker.RetryError{},
 	} {
-		p := newPipeline(t, storetest.NewMem(), func(context.Context, worker.Message) (worker.Effects, error) { return worker.Effects{}, err })
+		p := newPipeline(t, storetest.NewMem(), func(context.Context, worker.Message) (worker.Effects, error) {
+			return worker.Effects{}, err
+		})
 		r := p.Process(t.Context(), received("m", `{"n":1}`))
 		require.Equal(t, want, r.Cause)
 		require.Contains(t, r.Detail, "no cause was given")

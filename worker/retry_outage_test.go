@@ -21,16 +21,16 @@ import (
 // A provider is a handler whose downstream service can go down.
 type provider struct {
 	mu    sync.Mutex
-	away  bool
+	down  bool
 	slow  bool // it times out instead of failing
 	calls []time.Time
 	bad   func(id string) bool
 }
 
-func (p *provider) set(away bool) {
+func (p *provider) setDown(down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.away = away
+	p.down = down
 }
 
 func (p *provider) count() int {
@@ -43,13 +43,14 @@ func (p *provider) count() int {
 func (p *provider) Handle(ctx context.Context, m worker.Message) (worker.Effects, error) {
 	p.mu.Lock()
 	p.calls = append(p.calls, time.Now())
-	away, slow := p.away, p.slow
+	down, slow := p.down, p.slow
 	p.mu.Unlock()
+
 	switch {
-	case away && slow:
+	case down && slow:
 		<-ctx.Done()
 		return worker.Effects{}, ctx.Err()
-	case away:
+	case down:
 		return worker.Effects{}, errors.New("payment provider: 503")
 	case p.bad != nil && p.bad(m.MessageID):
 		return worker.Effects{}, errors.New("no tax rate for this customer")
@@ -58,7 +59,7 @@ func (p *provider) Handle(ctx context.Context, m worker.Message) (worker.Effects
 	return order(ctx, m)
 }
 
-func patient(c worker.Config) worker.Config {
+func withDefaultSpread(c worker.Config) worker.Config {
 	c.Retry.Spread = 2 * time.Hour
 	return c
 }
@@ -66,6 +67,7 @@ func patient(c worker.Config) worker.Config {
 func TestOutage_OneHourDeadLettersNothing(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
+
 	for _, tt := range []struct {
 		name     string
 		slow     bool
@@ -82,41 +84,45 @@ func TestOutage_OneHourDeadLettersNothing(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
-				p := &provider{slow: tt.slow, away: tt.fresh}
+				p := &provider{slow: tt.slow, down: tt.fresh}
 				e.handler = p
 				var all []*running
 				for range tt.workers {
-					w := e.start(patient(worker.Config{Retry: worker.RetryConfig{Defer: tt.deferral}}))
+					w := e.start(withDefaultSpread(worker.Config{Retry: worker.RetryConfig{Defer: tt.deferral}}))
 					if !tt.fresh {
 						e.sendOrders(fmt.Sprintf("first-%d-", len(all)), 40)
-						e.await(5*time.Minute, "proven", e.drained)
+						e.await(5*time.Minute, "warmed up", e.drained)
 					}
 					all = append(all, w)
 				}
 
 				stored := e.mem.Len()
-				p.set(true)
+				p.setDown(true)
 				e.sendOrders("o-", tt.messages)
 				time.Sleep(61 * time.Minute) // between two rounds of retries, which come every HoldFor
 				require.Equal(e, stored, e.mem.Len())
+
 				for _, w := range all {
-					require.Equal(e, []string{"handler"}, parts(w.Health()), "not ready, for this alone")
-					require.Equal(e, 200, ready(w, "/livez"))
+					require.Equal(e, []string{"handler"}, unreadyParts(w.Health()), "only the handler is unready")
+					require.Equal(e, 200, probeStatus(w, "/livez"))
 				}
 
 				require.Empty(e, e.deadLetters())
-				require.Len(e, e.logs.lines("handler_outage"), tt.workers, "one line for one incident")
+				require.Len(e, e.logs.lines("handler_outage"), tt.workers, "one log line per incident")
 				require.LessOrEqual(e, e.maxDeliveries(), 5)
+
 				before := p.count()
 				time.Sleep(10 * time.Minute)
 				require.Less(e, p.count()-before, 60*tt.workers+tt.messages, "probes, and one run per message")
-				p.set(false)
+
+				p.setDown(false)
 				e.await(20*time.Minute, "drained", e.drained)
 				require.Equal(e, stored+tt.messages, e.mem.Len())
 				require.Empty(e, e.deadLetters())
+
 				for _, w := range all {
 					e.await(time.Minute, "ready", func() bool { return w.Health().Ready })
-					e.end(w)
+					e.stop(w)
 				}
 				require.Len(e, e.logs.lines("handler_recovered"), tt.workers)
 			})
@@ -127,13 +133,14 @@ func TestOutage_OneHourDeadLettersNothing(t *testing.T) {
 func TestRetry_PoisonAmongHealthyTraffic(t *testing.T) {
 	bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
 		e.handler = &provider{bad: func(id string) bool { return id == "poison" }}
-		w := e.startProven(patient(worker.Config{}))
+		w := e.startWarm(withDefaultSpread(worker.Config{}))
 		e.send("poison", `{"n":1}`)
+
 		for i := range 130 {
 			e.sendOrders(fmt.Sprintf("o-%d-", i), 3)
 			time.Sleep(time.Minute)
 			if i == 90 {
-				require.Empty(e, e.deadLetters(), "not before its time")
+				require.Empty(e, e.deadLetters(), "the retry spread has not elapsed")
 			}
 		}
 
@@ -144,24 +151,26 @@ func TestRetry_PoisonAmongHealthyTraffic(t *testing.T) {
 		require.Equal(e, 391-1, e.mem.Len())
 		require.Empty(e, e.logs.lines("handler_outage"))
 		require.True(e, w.Health().Ready)
-		e.end(w)
+		e.stop(w)
 	})
 }
 
 func TestRetry_ManyPoisonAmongHealthyTraffic(t *testing.T) {
 	t.Parallel()
+
 	bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
 		e.handler = &provider{bad: func(id string) bool { return strings.HasPrefix(id, "bad") }}
-		w := e.startProven(patient(worker.Config{}))
+		w := e.startWarm(withDefaultSpread(worker.Config{}))
 		for i := range 50 {
 			e.sendOrders(fmt.Sprintf("bad-%d-", i), 1)
 			e.sendOrders(fmt.Sprintf("good-%d-", i), 1)
 		}
 
-		e.await(2*time.Minute, "the good ones", func() bool { return e.mem.Len() == 50 })
+		e.await(2*time.Minute, "healthy messages stored", func() bool { return e.mem.Len() == 50 })
 		e.sendOrders("later-", 20)
-		e.await(time.Minute, "those that came later", func() bool { return e.mem.Len() == 70 })
-		for i := 0; !e.drained(); i++ { // one customer's data is bad, and the others go on
+		e.await(time.Minute, "later messages stored", func() bool { return e.mem.Len() == 70 })
+
+		for i := 0; !e.drained(); i++ { // healthy traffic continues
 			e.sendOrders(fmt.Sprintf("more-%d-", i), 2)
 			time.Sleep(time.Minute)
 			require.Less(e, i, 240)
@@ -172,21 +181,22 @@ func TestRetry_ManyPoisonAmongHealthyTraffic(t *testing.T) {
 			require.Equal(e, "HandlerError", d.DeadLetterReason)
 		}
 
-		e.end(w)
+		e.stop(w)
 	})
 }
 
 func TestRetry_PoisonAtHeadOfQueue(t *testing.T) {
 	t.Parallel()
+
 	for _, n := range []int{20, 50, 150} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
 				e.handler = &provider{bad: func(id string) bool { return strings.HasPrefix(id, "bad") }}
-				w := e.startProven(patient(worker.Config{}))
+				w := e.startWarm(withDefaultSpread(worker.Config{}))
 				e.sendOrders("bad-", n)
 				e.sendOrders("good-", 50)
-				e.await(10*time.Second, "the good ones", func() bool { return e.mem.Len() == 50 })
-				e.end(w)
+				e.await(10*time.Second, "healthy messages stored", func() bool { return e.mem.Len() == 50 })
+				e.stop(w)
 			})
 		})
 	}
@@ -207,9 +217,9 @@ func TestSession_PoisonAtHeadOfQueue(t *testing.T) {
 		e.sendAll(all...)
 		c := sessionConfig()
 		c.Concurrency = 16
-		w := e.start(patient(c))
-		e.await(10*time.Minute, "the good ones", func() bool { return e.mem.Len() == 30 })
-		e.end(w)
+		w := e.start(withDefaultSpread(c))
+		e.await(10*time.Minute, "healthy messages stored", func() bool { return e.mem.Len() == 30 })
+		e.stop(w)
 	})
 }
 
@@ -228,7 +238,7 @@ func TestOutage_NotCausedByRejectionsOrPanics(t *testing.T) {
 				e.await(time.Hour, "drained", e.drained)
 				require.Len(e, e.deadLetters(), 40)
 				require.Empty(e, e.logs.lines("handler_outage"))
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
@@ -236,28 +246,31 @@ func TestOutage_NotCausedByRejectionsOrPanics(t *testing.T) {
 
 func TestOutage_LastDeliveriesSurvive(t *testing.T) {
 	t.Parallel()
+
 	bubble(t, servicebus.Queue{MaxDeliveryCount: 2, DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
-		p := &provider{away: true}
+		p := &provider{down: true}
 		e.handler = p
 		e.sendOrders("o-", 40)
 		w := e.start(worker.Config{MaxDeliveryCount: 2, Retry: worker.RetryConfig{Spread: time.Minute}})
 		time.Sleep(3 * time.Hour)
 		require.Empty(e, e.deadLetters())
-		p.set(false)
+
+		p.setDown(false)
 		e.await(time.Hour, "drained", e.drained)
 		require.Equal(e, 40, e.mem.Len())
-		e.end(w)
+		e.stop(w)
 	})
 }
 
 func TestRetry_ShutdownInterruptsWait(t *testing.T) {
 	bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
-		e.handler = &provider{away: true}
+		e.handler = &provider{down: true}
 		e.send("1", `{}`)
-		w := e.start(patient(worker.Config{}))
+		w := e.start(withDefaultSpread(worker.Config{}))
 		time.Sleep(20 * time.Minute)
 		began := time.Now()
-		e.end(w)
+		e.stop(w)
+
 		require.Less(e, time.Since(began), 5*time.Second)
 		require.Equal(e, 1, e.counts().Active, "it is abandoned")
 	})
@@ -266,27 +279,30 @@ func TestRetry_ShutdownInterruptsWait(t *testing.T) {
 func TestOutage_NineFailuresArePoison(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
+
 	bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
-		e.handler = &provider{away: true}
-		w := e.start(patient(worker.Config{}))
+		e.handler = &provider{down: true}
+		w := e.start(withDefaultSpread(worker.Config{}))
 		e.sendOrders("o-", 9)
 		e.await(3*time.Hour, "dead-lettered", func() bool { return len(e.deadLetters()) == 9 })
 		require.Empty(e, e.logs.lines("handler_outage"))
 		require.True(e, w.Health().Ready)
-		e.end(w)
+		e.stop(w)
 	})
 }
 
 func TestRetry_DeliveriesAreSpread(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
+
 	bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
-		p := &provider{away: true}
+		p := &provider{down: true}
 		e.handler = p
-		w := e.start(patient(worker.Config{}))
+		w := e.start(withDefaultSpread(worker.Config{}))
 		start := time.Now()
 		e.send("1", `{}`)
 		e.await(3*time.Hour, "dead-lettered", func() bool { return len(e.deadLetters()) == 1 })
+
 		require.InDelta(e, 2*time.Hour, time.Since(start), float64(5*time.Minute))
 		require.Equal(e, 40, p.count(), "four tries in each of ten deliveries")
 		p.mu.Lock()
@@ -299,29 +315,30 @@ func TestRetry_DeliveriesAreSpread(t *testing.T) {
 
 		require.True(e, slices.IsSorted(waits), "%v", waits)
 		require.InDelta(e, time.Hour, waits[8], float64(time.Minute))
-		require.Zero(e, w.Health().InFlight, "whatever has waited without a slot")
-		e.end(w)
+		require.Zero(e, w.Health().InFlight, "waiting messages are no longer counted")
+		e.stop(w)
 	})
 }
 
 func TestOutage_RestartWithoutDeferralCostsOneDelivery(t *testing.T) {
 	bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
-		p := &provider{away: true}
+		p := &provider{down: true}
 		e.handler = p
 		e.sendOrders("o-", 200)
+
 		for range 4 {
-			w := e.start(patient(worker.Config{}))
+			w := e.start(withDefaultSpread(worker.Config{}))
 			time.Sleep(2 * time.Minute)
-			e.end(w)
+			e.stop(w)
 		}
 
 		require.Empty(e, e.deadLetters())
 		require.Equal(e, 4, e.maxDeliveries())
 
-		p.set(false)
-		w := e.start(patient(worker.Config{}))
+		p.setDown(false)
+		w := e.start(withDefaultSpread(worker.Config{}))
 		e.await(time.Hour, "drained", e.drained)
 		require.Equal(e, 200, e.mem.Len())
-		e.end(w)
+		e.stop(w)
 	})
 }

@@ -49,7 +49,7 @@ func TestRetry_PartitionedEntityKeepsLocksAndBodies(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		f := e.failBadWith(worker.RetryAfter(5*time.Minute, errNoTaxRate))
 		e.send("bad", fmt.Sprintf(`{"text":%q}`, strings.Repeat("x", 8<<10)))
-		e.startOver(retryConfig(true), partitionedBroker{worker.NewBroker(e.client, "orders")})
+		e.startWithBroker(retryConfig(true), partitionedBroker{worker.NewBroker(e.client, "orders")})
 
 		time.Sleep(4*time.Minute + 50*time.Second)
 		require.Zero(e, e.counts().Deferred)

@@ -18,7 +18,7 @@ func TestOutage_LoneProbeSurvivesRestarts(t *testing.T) {
 				for range 10 {
 					w := e.start(retryConfig(true))
 					time.Sleep(gap)
-					e.end(w)
+					e.stop(w)
 				}
 
 				f.fixed.Store(true)

@@ -53,7 +53,7 @@ func (e *env) failBadWith(err error) *flaky {
 
 // retryConfig returns the default settings, with or without deferral.
 func retryConfig(deferral bool) worker.Config {
-	c := patient(worker.Config{Logger: slog.New(slog.DiscardHandler)})
+	c := withDefaultSpread(worker.Config{Logger: slog.New(slog.DiscardHandler)})
 	c.Retry.Defer = deferral
 	return c
 }
@@ -81,6 +81,7 @@ func (e *env) enqueue(prefix string, n int) {
 
 func TestRetry_FailuresDoNotDelayHealthyMessages(t *testing.T) {
 	simulation.Long(t)
+
 	for name, tt := range map[string]struct {
 		n   int
 		err error
@@ -98,7 +99,7 @@ func TestRetry_FailuresDoNotDelayHealthyMessages(t *testing.T) {
 				e.awaitStored(10*time.Second, 1)
 
 				time.Sleep(time.Minute)
-				e.end(w)
+				e.stop(w)
 				e.start(c)
 				e.enqueue("after-restart", 1)
 				e.awaitStored(10*time.Second, 2)
@@ -133,7 +134,7 @@ func TestRetry_TenThousandPoisonMessages(t *testing.T) {
 		e.start(c)
 		e.start(c)
 		time.Sleep(10 * time.Second)
-		e.end(first)
+		e.stop(first)
 		e.start(c)
 		e.awaitStored(4*time.Minute, 2000)
 
@@ -171,8 +172,9 @@ func TestRetry_PoisonIsDeadLetteredAfterSpread(t *testing.T) {
 	})
 }
 
-func TestOutage_OtherRoutesContinueAndProveNothing(t *testing.T) {
+func TestOutage_IsTrackedPerRoute(t *testing.T) {
 	simulation.Long(t)
+
 	withAndWithoutDeferral(t, func(e *env, c worker.Config) {
 		f := &flaky{err: errNoTaxRate}
 		byPrefix := func(m worker.Message) string { return m.MessageID[:3] }
@@ -192,8 +194,9 @@ func TestOutage_OtherRoutesContinueAndProveNothing(t *testing.T) {
 	})
 }
 
-func TestOutage_IgnoredMessagesProveNothing(t *testing.T) {
+func TestOutage_NotEndedByIgnoredMessages(t *testing.T) {
 	simulation.Long(t)
+
 	withAndWithoutDeferral(t, func(e *env, c worker.Config) {
 		f := e.failBadWith(errNoTaxRate)
 		for i := range 1000 {
@@ -212,6 +215,7 @@ func TestOutage_IgnoredMessagesProveNothing(t *testing.T) {
 
 func TestOutage_SurvivesTenRestarts(t *testing.T) {
 	simulation.Long(t)
+
 	for _, err := range []error{errNoTaxRate, errPayments} {
 		for _, every := range []time.Duration{time.Second, time.Minute, 20 * time.Minute} {
 			t.Run(fmt.Sprint(err, every), func(t *testing.T) {
@@ -221,7 +225,7 @@ func TestOutage_SurvivesTenRestarts(t *testing.T) {
 					for range 10 {
 						w := e.start(retryConfig(true))
 						time.Sleep(every)
-						e.end(w)
+						e.stop(w)
 					}
 
 					f.fixed.Store(true)
@@ -233,16 +237,17 @@ func TestOutage_SurvivesTenRestarts(t *testing.T) {
 	}
 }
 
-func TestOutage_StatedLastsOverADay(t *testing.T) {
+func TestOutage_DeclaredHasNoTimeLimit(t *testing.T) {
 	simulation.Long(t)
+
 	withAndWithoutDeferral(t, func(e *env, c worker.Config) {
 		f := e.failBadWith(errPayments)
 		e.enqueue("bad", 3)
 		w := e.start(c)
 
 		time.Sleep(27 * time.Hour)
-		require.Equal(e, 503, ready(w, "/readyz"))
-		require.Equal(e, 200, ready(w, "/readyz?latch"))
+		require.Equal(e, 503, probeStatus(w, "/readyz"))
+		require.Equal(e, 200, probeStatus(w, "/readyz?latch"))
 
 		f.fixed.Store(true)
 		e.awaitStored(time.Minute, 3)
@@ -254,6 +259,7 @@ func TestOutage_StatedLastsOverADay(t *testing.T) {
 
 func TestOutage_SuspectedEndsAfterADay(t *testing.T) {
 	simulation.Long(t)
+
 	withAndWithoutDeferral(t, func(e *env, c worker.Config) {
 		e.failBadWith(errNoTaxRate)
 		e.enqueue("bad", 10)
@@ -297,7 +303,7 @@ func TestRetry_MaxLockedPausesReceiving(t *testing.T) {
 
 		time.Sleep(5 * time.Minute)
 		require.LessOrEqual(e, w.Health().InFlight, 20+16)
-		require.Equal(e, !c.Retry.Defer, len(parts(w.Health())) == 2, "%v", parts(w.Health()))
+		require.Equal(e, !c.Retry.Defer, len(unreadyParts(w.Health())) == 2, "%v", unreadyParts(w.Health()))
 
 		f.fixed.Store(true)
 		e.awaitStored(time.Minute, 100)
@@ -409,11 +415,12 @@ func (e *env) runFor(d time.Duration, c worker.Config, s worker.Store) worker.He
 		health <- w.Health()
 		stop()
 	})
+
 	require.NoError(e, w.Run(ctx))
 	return <-health
 }
 
-func TestRetry_LoneUnreadableConflictIsNoStoreOutage(t *testing.T) {
+func TestRetry_UnreadableConflictIsNotAnOutage(t *testing.T) {
 	withAndWithoutDeferral(t, func(e *env, c worker.Config) {
 		e.enqueue("lone", 1)
 		health := e.runFor(125*time.Minute, c, commitFault{e.store, func(context.Context) error {
@@ -444,32 +451,6 @@ func TestRetry_TenRestartsOverASlowStore(t *testing.T) {
 				require.Empty(e, e.deadLetters())
 				e.start(c)
 				e.awaitStored(35*time.Minute, 10)
-			})
-		})
-	}
-}
-
-func TestReceive_TwoUndecodableMessagesTakeNoOtherDown(t *testing.T) {
-	for run := range 30 {
-		t.Run(fmt.Sprint(run), func(t *testing.T) {
-			bubble(t, servicebus.Queue{MaxDeliveryCount: 3, LockDuration: 5 * time.Second}, func(e *env) {
-				for i := range 40 {
-					if i == run || i == (run*7+11)%40 {
-						_, err := e.broker.Send("orders", servicebus.Message{
-							Properties:            &servicebus.Properties{MessageID: fmt.Sprint("undecodable", i)},
-							ApplicationProperties: servicebus.Map{{Key: "price", Value: servicebus.Decimal128{1}}},
-							BodyKind:              servicebus.BodyData,
-							Data:                  [][]byte{[]byte(`{}`)},
-						})
-						require.NoError(e, err)
-					}
-					e.enqueue(fmt.Sprint("good", i), 1)
-				}
-
-				e.start(worker.Config{MaxDeliveryCount: 3, LockDuration: 5 * time.Second})
-				e.await(10*time.Minute, "drained", e.drained)
-				require.Equal(e, 40, e.mem.Len())
-				require.Equal(e, 2, e.counts().DeadLettered)
 			})
 		})
 	}

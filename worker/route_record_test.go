@@ -19,7 +19,8 @@ func (b *bank) processAs(h worker.Handler, id, kind string) worker.Result {
 
 func TestRoute_TypeIsContent(t *testing.T) {
 	router := func(by worker.TypeSource) *worker.Router {
-		return worker.Route(by, map[string]worker.Handler{"placed": booking(1), "paid": booking(1)}, worker.RejectUnknown)
+		return worker.Route(by, map[string]worker.Handler{"placed": booking(1), "paid": booking(1)},
+			worker.RejectUnknown)
 	}
 	custom := router(func(m worker.Message) string { return strings.TrimSuffix(m.Subject, "x") })
 

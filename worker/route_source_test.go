@@ -23,6 +23,7 @@ func routeResult(ctx context.Context, by worker.TypeSource, registered string, m
 	if _, rejected := errors.AsType[*worker.RejectError](err); rejected {
 		return "rejected"
 	}
+
 	if err == nil {
 		return "ignored"
 	}
@@ -34,6 +35,7 @@ func TestRoute_ForeignTypes(t *testing.T) {
 	property := func(name string, value any) worker.Message {
 		return worker.Message{ApplicationProperties: map[string]any{name: value}}
 	}
+
 	header := func(value any) worker.Message { return property(enclosedTypes, value) }
 	body := func(s string) worker.Message { return worker.Message{Body: []byte(s)} }
 	nServiceBus, massTransit := worker.ByNServiceBusType, worker.ByMassTransitType

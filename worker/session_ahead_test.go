@@ -62,7 +62,7 @@ func TestSession_FewerRoundTripsThanAPlainLoop(t *testing.T) {
 				e.sendSessions(tt.sessions, tt.n)
 				began = time.Now()
 				broker := worker.NewBroker(e.slowClient(brokerRoundTrip/2), "orders")
-				e.startOver(worker.Config{Sessions: true, Concurrency: 1}, broker)
+				e.startWithBroker(worker.Config{Sessions: true, Concurrency: 1}, broker)
 				e.await(time.Minute, "drained", e.drained)
 
 				ratio := float64(plain) / float64(time.Since(began))
@@ -74,7 +74,7 @@ func TestSession_FewerRoundTripsThanAPlainLoop(t *testing.T) {
 	}
 }
 
-func TestSession_FailuresInABatchKeepOrderAndSpareOtherMessages(t *testing.T) {
+func TestSession_BatchFailureKeepsOrder(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			if m.MessageID == "s0-20" && m.DeliveryCount < 3 {
@@ -82,6 +82,7 @@ func TestSession_FailuresInABatchKeepOrderAndSpareOtherMessages(t *testing.T) {
 			}
 			return order(ctx, m)
 		})
+
 		e.faults.Add(fault.On(history.Complete).Nth(5).Before(fault.Action{Kind: fault.Silence}))
 		e.sendSessions(1, 50)
 
@@ -94,7 +95,7 @@ func TestSession_FailuresInABatchKeepOrderAndSpareOtherMessages(t *testing.T) {
 
 func TestSession_KeptWhileIdleIfNoOtherIsWaiting(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
-		e.startOver(sessionConfig(), worker.NewBroker(e.client, "orders"))
+		e.startWithBroker(sessionConfig(), worker.NewBroker(e.client, "orders"))
 		e.sendNamedSessions("first", 1, 1)
 		time.Sleep(10 * time.Second)
 

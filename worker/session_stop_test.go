@@ -19,7 +19,9 @@ import (
 
 func stopConfig() worker.Config {
 	c := sessionConfig()
-	c.StopSessions, c.MaxDeliveryCount, c.Retry.Attempts = true, 3, 1
+	c.StopSessions = true
+	c.MaxDeliveryCount = 3
+	c.Retry.Attempts = 1
 	return c
 }
 
@@ -29,7 +31,7 @@ func stopQueue() servicebus.Queue {
 	return q
 }
 
-// failing fails on one message as f says.
+// failing returns a handler that fails the given message with f's error, if any.
 func failing(id string, f func() error) worker.Handler {
 	return worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 		if m.MessageID == id {
@@ -41,8 +43,8 @@ func failing(id string, f func() error) worker.Handler {
 	})
 }
 
-func broken() error   { return errors.New("it cannot be processed") }
-func rejected() error { return worker.Reject("Poison", errors.New("it never can")) }
+func retryableError() error { return errors.New("it cannot be processed") }
+func permanentError() error { return worker.Reject("Poison", errors.New("permanently invalid")) }
 
 // created returns the ids of a session in the order in which their documents were created.
 func (e *env) created(session string) []string {
@@ -55,41 +57,62 @@ func (e *env) created(session string) []string {
 	return ids
 }
 
-// removeDeadLetters does what a discard does in the end.
+// removeDeadLetters empties the dead-letter queue, as an operator's discard would.
 func (e *env) removeDeadLetters() {
 	e.Helper()
 	c, err := e.client()
 	require.NoError(e, err)
-	r, err := c.NewReceiverForQueue("orders", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter, ReceiveMode: azservicebus.ReceiveModeReceiveAndDelete})
+
+	r, err := c.NewReceiverForQueue("orders", &azservicebus.ReceiverOptions{
+		SubQueue:    azservicebus.SubQueueDeadLetter,
+		ReceiveMode: azservicebus.ReceiveModeReceiveAndDelete,
+	})
+
 	require.NoError(e, err)
 	_, err = r.ReceiveMessages(context.Background(), 10, nil)
 	require.NoError(e, err)
 	require.NoError(e, c.Close(context.Background()))
 }
 
-func TestAStoppedSessionWaitsForAPersonAcrossWorkersWhileOthersGoOn(t *testing.T) {
+func TestStopSessions_WaitsForOperator(t *testing.T) {
 	t.Parallel()
-	for name, fails := range map[string]func() error{"fails in every delivery": broken, "is rejected at once": rejected, "panics": func() error { panic("a poison message") }} {
+
+	for name, fails := range map[string]func() error{
+		"fails in every delivery": retryableError,
+		"is rejected":             permanentError,
+		"panics":                  func() error { panic("a poison message") },
+	} {
 		t.Run("a message that "+name, func(t *testing.T) {
 			bubble(t, stopQueue(), func(e *env) {
 				e.handler = failing("s0-1", fails)
 				e.sendSessions(3, 4)
 				c := stopConfig()
-				c.Concurrency = 1 // a session that kept its slot would keep out the others
+				c.Concurrency = 1 // a stopped session must release its slot
 				w := e.start(c)
-				e.await(10*time.Minute, "the others are through", func() bool { return len(e.deadLetters()) == 1 && e.counts().Active == 2 })
-				e.await(time.Minute, "the session is held", func() bool { return e.count(worker.EventSessionStopped) > 0 })
+				e.await(10*time.Minute, "other sessions finish", func() bool {
+					return len(e.deadLetters()) == 1 && e.counts().Active == 2
+				})
+
+				e.await(time.Minute, "the session is held", func() bool {
+					return e.count(worker.EventSessionStopped) > 0
+				})
+
 				time.Sleep(time.Hour)
-				require.Equal(e, 1, e.count(worker.EventSessionStopped), "it is held, and not accepted again and again")
+				require.Equal(e, 1, e.count(worker.EventSessionStopped), "the session is not accepted repeatedly")
 				require.Empty(e, e.seen(worker.EventNotReady))
-				e.end(w)
+
+				e.stop(w)
 				other := e.start(c)
-				e.await(time.Minute, "the next worker holds it, too", func() bool { return e.count(worker.EventSessionStopped) == 2 })
+				e.await(time.Minute, "the next worker holds it, too", func() bool {
+					return e.count(worker.EventSessionStopped) == 2
+				})
+
 				require.Equal(e, []string{"s0-0"}, e.created("s0"))
 				require.Len(e, e.created("s1"), 4)
 				e.removeDeadLetters()
-				e.await(time.Minute, "the session goes on", e.drained)
-				e.end(other)
+				e.await(time.Minute, "the session resumes", e.drained)
+				e.stop(other)
+
 				require.Equal(e, []string{"s0-0", "s0-2", "s0-3"}, e.created("s0"))
 				require.Equal(e, 1, e.count(worker.EventSessionResumed))
 				stopped := e.seen(worker.EventSessionStopped)[0]
@@ -100,12 +123,13 @@ func TestAStoppedSessionWaitsForAPersonAcrossWorkersWhileOthersGoOn(t *testing.T
 	}
 }
 
-func TestAMessageThatSucceedsInItsLastDeliveryStopsNothing(t *testing.T) {
+func TestStopSessions_LastDeliveryCanSucceed(t *testing.T) {
 	bubble(t, stopQueue(), func(e *env) {
 		tries := 0
 		e.handler = failing("s0-1", func() error {
-			if tries++; tries < 3 {
-				return broken()
+			tries++
+			if tries < 3 {
+				return retryableError()
 			}
 			return nil
 		})
@@ -113,9 +137,10 @@ func TestAMessageThatSucceedsInItsLastDeliveryStopsNothing(t *testing.T) {
 		e.sendSessions(1, 4)
 		w := e.start(stopConfig())
 		e.await(10*time.Minute, "all processed", e.drained)
-		e.end(w)
+		e.stop(w)
 		e.requireSessionOrder(1, 4)
 		require.Zero(e, e.count(worker.EventSessionStopped))
+
 		sessions, err := e.broker.Sessions("orders")
 		require.NoError(e, err)
 		for _, s := range sessions {
@@ -124,35 +149,43 @@ func TestAMessageThatSucceedsInItsLastDeliveryStopsNothing(t *testing.T) {
 	})
 }
 
-func TestASessionWithTheStateOfAnotherProgramIsNotWorkedOn(t *testing.T) {
+func TestStopSessions_StopsOnForeignState(t *testing.T) {
 	bubble(t, stopQueue(), func(e *env) {
 		e.sendSessions(2, 2)
 		c, err := e.client()
 		require.NoError(e, err)
+
 		r, err := c.AcceptSessionForQueue(context.Background(), "orders", "s0", nil)
 		require.NoError(e, err)
 		require.NoError(e, r.SetSessionState(context.Background(), []byte(`{"cart":1}`), nil))
 		require.NoError(e, c.Close(context.Background()))
+
 		w := e.start(stopConfig())
-		e.await(time.Minute, "the other", func() bool { return len(e.created("s1")) == 2 && e.count(worker.EventSessionStopped) == 1 })
-		e.end(w)
+		e.await(time.Minute, "the other session finishes", func() bool {
+			return len(e.created("s1")) == 2 && e.count(worker.EventSessionStopped) == 1
+		})
+
+		e.stop(w)
 		require.Empty(e, e.created("s0"))
 	})
 }
 
-// TestNothingPassesAStoppedSessionWhereverAWorkerDies lets a worker die before and after each
-// operation around a failing message, also in two deliveries of it, and holds the history against
-// the promise.
-func TestNothingPassesAStoppedSessionWhereverAWorkerDies(t *testing.T) {
+// Kills the worker before and after each operation around a failing message, across its deliveries.
+// No later message may overtake it.
+func TestStopSessions_CrashAtEveryStep(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
-	for name, fails := range map[string]func() error{"fails": broken, "rejected": rejected} {
-		for _, op := range []string{history.AcceptSession, history.GetSessionState, history.SetSessionState, history.Lock, history.Abandon, history.DeadLetter, history.Peek, history.Complete, history.RenewSession} {
+
+	for name, fails := range map[string]func() error{"fails": retryableError, "rejected": permanentError} {
+		for _, op := range []string{
+			history.AcceptSession, history.GetSessionState, history.SetSessionState, history.Lock, history.Abandon,
+			history.DeadLetter, history.Peek, history.Complete, history.RenewSession,
+		} {
 			for nth := range 4 {
 				for _, after := range []bool{false, true} {
 					t.Run(fmt.Sprintf("%s, %s %d, after=%t", name, op, nth+1, after), func(t *testing.T) {
 						t.Parallel()
-						bubble(t, stopQueue(), func(e *env) { e.dieInStoppedSession(fails, op, nth+1, after) })
+						bubble(t, stopQueue(), func(e *env) { e.crashInStoppedSession(fails, op, nth+1, after) })
 					})
 				}
 			}
@@ -160,12 +193,13 @@ func TestNothingPassesAStoppedSessionWhereverAWorkerDies(t *testing.T) {
 	}
 }
 
-func (e *env) dieInStoppedSession(fails func() error, op string, nth int, after bool) {
+func (e *env) crashInStoppedSession(fails func() error, op string, nth int, after bool) {
 	e.handler = failing("s0-1", fails)
 	e.sendSessions(1, 3)
 	died := make(chan struct{})
 	rule := fault.On(op).Nth(nth)
-	if dies := (fault.Action{Kind: fault.Drop, Do: func() { close(died) }}); after {
+	dies := fault.Action{Kind: fault.Drop, Do: func() { close(died) }}
+	if after {
 		rule.After(dies)
 	} else {
 		rule.Before(dies)
@@ -181,16 +215,18 @@ func (e *env) dieInStoppedSession(fails func() error, op string, nth int, after 
 	e.kill(w)
 	e.start(stopConfig())
 	time.Sleep(5 * time.Minute)
+
 	dead := e.deadLetters()
 	require.Len(e, dead, 1)
 	require.Equal(e, "s0-1", dead[0].Key)
 	require.Equal(e, []string{"s0-0"}, e.created("s0"))
+
 	e.removeDeadLetters()
-	e.await(5*time.Minute, "the session goes on", e.drained)
+	e.await(5*time.Minute, "the session resumes", e.drained)
 	require.Equal(e, []string{"s0-0", "s0-2"}, e.created("s0"))
 }
 
-func TestAMessageThatDiesWithItsWorkerStopsItsSession(t *testing.T) {
+func TestStopSessions_StopsWhenBrokerDeadLetters(t *testing.T) {
 	bubble(t, stopQueue(), func(e *env) {
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			if m.MessageID == "s0-1" {
@@ -201,19 +237,22 @@ func TestAMessageThatDiesWithItsWorkerStopsItsSession(t *testing.T) {
 		})
 
 		e.sendSessions(1, 3)
-		e.endLocksOf("s0-1")
+		e.expireSessionLockOn("s0-1")
 		w := e.start(stopConfig())
-		e.await(time.Hour, "the broker dead-letters it", func() bool { return len(e.deadLetters()) == 1 && e.count(worker.EventSessionStopped) > 0 })
+		e.await(time.Hour, "the broker dead-letters it", func() bool {
+			return len(e.deadLetters()) == 1 && e.count(worker.EventSessionStopped) > 0
+		})
+
 		time.Sleep(time.Hour)
-		e.end(w)
+		e.stop(w)
 		require.Equal(e, []string{"s0-0"}, e.created("s0"))
 		require.Equal(e, "MaxDeliveryCountExceeded", e.deadLetters()[0].DeadLetterReason)
 	})
 }
 
-// endLocksOf lets the lock of the session end whenever a message is handed out, as if its worker
-// had died silently.
-func (e *env) endLocksOf(id string) {
+// expireSessionLockOn expires the session lock after each delivery of a message, as if its worker
+// had crashed.
+func (e *env) expireSessionLockOn(id string) {
 	e.faults.Add(fault.On(history.Lock).Key(id).Always().After(fault.Call(func() {
 		go func() { time.Sleep(time.Second); _ = e.broker.EndSessionLock("orders", "s0") }()
 	})))

@@ -26,20 +26,23 @@ func sessionConfig() worker.Config {
 	return worker.Config{Sessions: true, Concurrency: 4, LockDuration: 30 * time.Second}
 }
 
-// sendSessions sends n messages of each of so many sessions, with the ids "<session>-<n>".
+// sendSessions sends n messages to each session round-robin, with IDs "<session>-<n>".
 func (e *env) sendSessions(sessions, n int) {
 	var all []*azservicebus.Message
 	for i := range n {
 		for s := range sessions {
 			id, session := fmt.Sprintf("s%d-%d", s, i), fmt.Sprintf("s%d", s)
-			all = append(all, &azservicebus.Message{MessageID: &id, SessionID: &session, Body: fmt.Appendf(nil, `{"orderId":%q}`, id)})
+			all = append(all, &azservicebus.Message{
+				MessageID: &id,
+				SessionID: &session,
+				Body:      fmt.Appendf(nil, `{"orderId":%q}`, id),
+			})
 		}
 	}
 	e.sendAll(all...)
 }
 
-// requireSessionOrder requires that the documents of each session were created in the order of its
-// messages, each once.
+// requireSessionOrder asserts that each message was stored once and in session order.
 func (e *env) requireSessionOrder(sessions, n int) {
 	e.Helper()
 	created := map[string][]string{}
@@ -69,15 +72,16 @@ func splitLast(key string) (session, n string, ok bool) {
 	return key, "", false
 }
 
-func TestMessagesOfASessionAreProcessedOneAfterTheOtherAndSessionsSideBySide(t *testing.T) {
+func TestSession_SerialWithinConcurrentAcross(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
 		var mu sync.Mutex
-		busy, most := map[string]int{}, 0
+		busy, peak := map[string]int{}, 0
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			session, _, _ := splitLast(m.MessageID)
 			mu.Lock()
 			busy[session]++
-			most = max(most, len(busy))
+
+			peak = max(peak, len(busy))
 			require.Equal(e, 1, busy[session])
 			mu.Unlock()
 			time.Sleep(100 * time.Millisecond)
@@ -90,13 +94,13 @@ func TestMessagesOfASessionAreProcessedOneAfterTheOtherAndSessionsSideBySide(t *
 		e.sendSessions(8, 10)
 		w := e.start(sessionConfig())
 		e.await(10*time.Minute, "all processed", e.drained)
-		e.end(w)
+		e.stop(w)
 		e.requireSessionOrder(8, 10)
-		require.Equal(e, 4, most)
+		require.Equal(e, 4, peak)
 	})
 }
 
-func TestAFailingMessageHoldsItsSessionUntilItIsDeadLettered(t *testing.T) {
+func TestSession_FailureBlocksUntilDeadLettered(t *testing.T) {
 	q := sessionQueue()
 	q.MaxDeliveryCount = 3
 	bubble(t, q, func(e *env) {
@@ -111,16 +115,18 @@ func TestAFailingMessageHoldsItsSessionUntilItIsDeadLettered(t *testing.T) {
 
 		e.sendSessions(1, 3)
 		c := sessionConfig()
-		c.MaxDeliveryCount, c.Retry.Attempts = 3, 1
+		c.MaxDeliveryCount = 3
+		c.Retry.Attempts = 1
 		w := e.start(c)
 		e.await(10*time.Minute, "all processed", e.drained)
-		e.end(w)
+		e.stop(w)
+
 		require.Equal(e, []string{"s0-0", "s0-1", "s0-1", "s0-1", "s0-2"}, seen)
 		require.Len(e, e.deadLetters(), 1)
 	})
 }
 
-func TestASessionWithoutMessagesIsGivenUpForTheNext(t *testing.T) {
+func TestSession_ReleasedWhenEmpty(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
 		c := sessionConfig()
 		c.Concurrency = 1
@@ -130,24 +136,25 @@ func TestASessionWithoutMessagesIsGivenUpForTheNext(t *testing.T) {
 		id, session := "other-0", "other"
 		e.sendAll(&azservicebus.Message{MessageID: &id, SessionID: &session, Body: []byte(`{"n":1}`)})
 		e.await(10*time.Second, "the next session", e.drained)
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-func TestAWorkerIsSoonReadyAtAQueueWithoutSessions(t *testing.T) {
+func TestSession_ReadyOnEmptyQueue(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
 		w := e.start(sessionConfig())
 		e.await(6*time.Second, "ready", func() bool { return w.Health().Ready })
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-func TestASessionWithoutEndDoesNotKeepOthersWaiting(t *testing.T) {
+func TestSession_BusySessionYields(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			time.Sleep(time.Second)
 			return order(ctx, m)
 		})
+
 		e.sendSessions(1, 300)
 		id, session := "quiet-0", "quiet"
 		e.sendAll(&azservicebus.Message{MessageID: &id, SessionID: &session, Body: []byte(`{}`)})
@@ -157,66 +164,74 @@ func TestASessionWithoutEndDoesNotKeepOthersWaiting(t *testing.T) {
 		e.await(3*time.Minute, "the other session is processed", func() bool { return e.deliveries()[id] > 0 })
 		e.await(10*time.Minute, "drained", e.drained)
 		require.Equal(e, 1, e.maxDeliveries())
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-func TestALongHandlerKeepsItsSession(t *testing.T) {
+func TestSession_LockRenewedDuringHandler(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			time.Sleep(100 * time.Second)
 			return order(ctx, m)
 		})
+
 		e.sendSessions(1, 2)
 		a, b := e.start(sessionConfig()), e.start(sessionConfig())
 		e.await(10*time.Minute, "all processed", e.drained)
-		e.end(a)
-		e.end(b)
+		e.stop(a)
+		e.stop(b)
 		require.Equal(e, 1, e.maxDeliveries())
 		e.requireSessionOrder(1, 2)
 	})
 }
 
-func TestALostSessionIsNotSettledAndKeepsItsOrder(t *testing.T) {
+func TestSession_LockLossKeepsOrder(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			time.Sleep(time.Second)
 			return order(ctx, m)
 		})
+
 		e.sendSessions(1, 5)
 		w := e.start(sessionConfig())
-		e.await(time.Minute, "the second in process", func() bool { return e.count(worker.EventReceived) == 2 })
+		e.await(time.Minute, "the second message is in flight", func() bool {
+			return e.count(worker.EventReceived) == 2
+		})
+
 		require.NoError(e, e.broker.EndSessionLock("orders", "s0"))
 		e.await(10*time.Minute, "all processed", e.drained)
-		e.end(w)
+		e.stop(w)
 		require.Equal(e, 2, e.maxDeliveries())
 		e.requireSessionOrder(1, 5)
 	})
 }
 
-func TestAWorkerThatStopsFinishesWhatIsInHandAndHandsItsSessionsOver(t *testing.T) {
+func TestSession_ShutdownDrainsAndReleases(t *testing.T) {
 	bubble(t, sessionQueue(), func(e *env) {
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			time.Sleep(time.Second)
 			return order(ctx, m)
 		})
+
 		e.sendSessions(4, 10)
 		a := e.start(sessionConfig())
 		e.await(time.Minute, "work under way", func() bool { return e.count(worker.EventReceived) >= 8 })
 		begun := time.Now()
-		e.end(a)
+		e.stop(a)
 		require.Less(e, time.Since(begun), 10*time.Second)
+
 		b := e.start(sessionConfig())
 		e.await(30*time.Second, "all processed by the other", e.drained)
-		e.end(b)
+		e.stop(b)
 		require.Equal(e, 1, e.maxDeliveries())
 		e.requireSessionOrder(4, 10)
 	})
 }
 
-func TestTheOrderOfFiveHundredSessionsOutlivesKillsLostLocksAndCutConnections(t *testing.T) {
+func TestSession_KeepsOrderUnderFaults(t *testing.T) {
 	t.Parallel()
-	const sessions, each = 500, 20
+
+	const sessions, perSession = 500, 20
 	q := sessionQueue()
 	q.MaxDeliveryCount = 100
 	bubble(t, q, func(e *env) {
@@ -224,16 +239,18 @@ func TestTheOrderOfFiveHundredSessionsOutlivesKillsLostLocksAndCutConnections(t 
 			time.Sleep(20 * time.Millisecond)
 			return order(ctx, m)
 		})
-		e.sendSessions(sessions, each)
+
+		e.sendSessions(sessions, perSession)
 		c := sessionConfig()
-		c.Concurrency, c.MaxDeliveryCount = 8, 100
+		c.Concurrency = 8
+		c.MaxDeliveryCount = 100
 		replicas := []*running{e.start(c), e.start(c)}
 		for round := 0; !e.drained(); round++ {
 			require.Less(e, round, 2000)
 			time.Sleep(500 * time.Millisecond)
 			switch round % 10 {
 			case 3:
-				e.endSomeSessionLocks(3)
+				e.expireSessionLocks(3)
 			case 6:
 				e.broker.DropConnections()
 			case 9:
@@ -242,16 +259,17 @@ func TestTheOrderOfFiveHundredSessionsOutlivesKillsLostLocksAndCutConnections(t 
 			}
 		}
 
-		e.requireSessionOrder(sessions, each)
+		e.requireSessionOrder(sessions, perSession)
 		require.Empty(e, e.deadLetters())
 	})
 }
 
-// endSomeSessionLocks takes the locks of up to n sessions away.
-func (e *env) endSomeSessionLocks(n int) {
+// expireSessionLocks expires the locks of up to n sessions.
+func (e *env) expireSessionLocks(n int) {
 	e.Helper()
 	sessions, err := e.broker.Sessions("orders")
 	require.NoError(e, err)
+
 	for _, s := range sessions {
 		if s.Locked && n > 0 {
 			require.NoError(e, e.broker.EndSessionLock("orders", s.ID))
@@ -260,8 +278,11 @@ func (e *env) endSomeSessionLocks(n int) {
 	}
 }
 
-func TestASessionDoesNotGoOnAfterASettlementThatIsNotConfirmed(t *testing.T) {
-	for name, action := range map[string]fault.Action{"refused": fault.Reject("com.microsoft:server-busy"), "not answered": {Kind: fault.Silence}} {
+func TestSession_UnconfirmedSettlementKeepsOrder(t *testing.T) {
+	for name, action := range map[string]fault.Action{
+		"rejected":    fault.Reject("com.microsoft:server-busy"),
+		"no response": {Kind: fault.Silence},
+	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, sessionQueue(), func(e *env) {
 				failed := false
@@ -279,32 +300,52 @@ func TestASessionDoesNotGoOnAfterASettlementThatIsNotConfirmed(t *testing.T) {
 				c.Retry.Attempts = 1
 				w := e.start(c)
 				e.await(10*time.Minute, "all processed", e.drained)
-				e.end(w)
+				e.stop(w)
 				e.requireSessionOrder(1, 4)
 			})
 		})
 	}
 }
 
-func TestAWorkerOfASubscriptionGoesByItsPathInMetricsAndLogs(t *testing.T) {
+func TestSubscription_TelemetryUsesEntityPath(t *testing.T) {
 	const path = "events/Subscriptions/billing"
-	topic := servicebus.Topic{Name: "events", Subscriptions: []servicebus.Subscription{{Queue: servicebus.Queue{Name: "billing", RequiresSession: true, DefaultMessageTimeToLive: servicebus.Forever}}}}
-	bubbleWith(t, servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{{}}, Topics: []servicebus.Topic{topic}}}, func(e *env) {
+	topic := servicebus.Topic{
+		Name: "events",
+		Subscriptions: []servicebus.Subscription{
+			{
+				Queue: servicebus.Queue{
+					Name:                     "billing",
+					RequiresSession:          true,
+					DefaultMessageTimeToLive: servicebus.Forever,
+				},
+			},
+		},
+	}
+
+	bubbleWith(t, servicebus.Options{
+		Config: servicebus.Config{Queues: []servicebus.Queue{{}}, Topics: []servicebus.Topic{topic}},
+	}, func(e *env) {
 		reader := sdkmetric.NewManualReader()
 		c := sessionConfig()
 		c.MeterProvider = sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))
-		w := e.startOver(c, worker.NewSubscriptionBroker(e.client, "events", "billing"))
+		w := e.startWithBroker(c, worker.NewSubscriptionBroker(e.client, "events", "billing"))
 		client, err := e.client()
 		require.NoError(e, err)
+
 		s, err := client.NewSender("events", nil)
 		require.NoError(e, err)
 		id, session := "s0-0", "s0"
-		require.NoError(e, s.SendMessage(context.Background(), &azservicebus.Message{MessageID: &id, SessionID: &session, Body: []byte(`{"n":1}`)}, nil))
+		require.NoError(e, s.SendMessage(context.Background(),
+			&azservicebus.Message{MessageID: &id, SessionID: &session, Body: []byte(`{"n":1}`)}, nil))
 		require.NoError(e, client.Close(context.Background()))
+
 		e.await(time.Minute, "processed", func() bool { return e.count(worker.EventFinished) == 1 })
 		require.True(e, w.Health().Ready)
-		e.end(w)
-		require.InDelta(e, 1, sums(e, reader)["orderworker.outcomes {messaging.destination.name="+path+" orderworker.outcome=created}"], 0)
+		e.stop(w)
+
+		require.InDelta(e, 1,
+			sums(e, reader)["orderworker.outcomes {messaging.destination.name="+path+" orderworker.outcome=created}"],
+			0)
 		require.Equal(e, path, e.logs.lines("worker_started")[0]["queue"])
 	})
 }

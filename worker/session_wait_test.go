@@ -36,6 +36,7 @@ func (e *env) sendNamedSessions(prefix string, sessions, n int) {
 
 func TestSession_PoisonDoesNotDelayOtherSessions(t *testing.T) {
 	simulation.Long(t)
+
 	for _, n := range []int{16, 500} {
 		bubble(t, servicebus.Queue{RequiresSession: true}, func(e *env) {
 			e.failBadWith(errNoTaxRate)
@@ -53,6 +54,7 @@ func TestSession_PoisonDoesNotDelayOtherSessions(t *testing.T) {
 
 func TestSession_OutageKeepsOrderThroughRestarts(t *testing.T) {
 	simulation.Long(t)
+
 	for _, tt := range []struct {
 		err      error
 		sessions int
@@ -64,7 +66,7 @@ func TestSession_OutageKeepsOrderThroughRestarts(t *testing.T) {
 			for range 10 {
 				w := e.start(defaultSessions())
 				time.Sleep(time.Minute)
-				e.end(w)
+				e.stop(w)
 			}
 
 			e.start(defaultSessions())
@@ -76,7 +78,7 @@ func TestSession_OutageKeepsOrderThroughRestarts(t *testing.T) {
 	}
 }
 
-func TestSession_MessageThatKillsTheProcessIsDeadLettered(t *testing.T) {
+func TestSessionMaxCrashes_DeadLettersFatalMessage(t *testing.T) {
 	for stop, stored := range map[bool]int{false: 11, true: 10} {
 		bubble(t, servicebus.Queue{RequiresSession: true}, func(e *env) {
 			var fatal atomic.Bool

@@ -31,10 +31,10 @@ func TestSlots_NewMessagesAndRetriesTakeTurns(t *testing.T) {
 	require.False(t, supervise.Closed(second))
 }
 
-func TestInProcess_CountsOverlappingDeliveries(t *testing.T) {
+func TestInFlight_CountsOverlappingDeliveries(t *testing.T) {
 	p := inFlight{deliveries: map[int64]int{}}
 	p.enter(7)
-	p.enter(7) // a delivery more, after the lock of the one before was lost
+	p.enter(7) // redelivered after a lost lock
 	p.leave(7)
 	require.True(t, p.has(7))
 	p.leave(7)
@@ -42,11 +42,11 @@ func TestInProcess_CountsOverlappingDeliveries(t *testing.T) {
 }
 
 func TestLevel_ReportsEachCrossingOnce(t *testing.T) {
-	var told []bool
-	s := level{limit: 2, crossed: func(all bool) { told = append(told, all) }}
+	var crossings []bool
+	s := level{limit: 2, crossed: func(all bool) { crossings = append(crossings, all) }}
 	for _, n := range []int{1, 1, 1, -1, -1, -1} {
 		s.add(n)
 	}
 
-	require.Equal(t, []bool{true, false}, told)
+	require.Equal(t, []bool{true, false}, crossings)
 }

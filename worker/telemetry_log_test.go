@@ -9,21 +9,53 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/receiver"
 )
 
-func TestWhatIsHarmlessIsLoggedAsSuch(t *testing.T) {
+func TestLog_Levels(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		e    Event
 		want logLine
 	}{
-		{"a lock lost before the commit", Event{Kind: EventLockLost}, logLine{slog.LevelWarn, "lock lost before the commit"}},
-		{"a lock lost after it", Event{Kind: EventLockLost, Judgement: Own}, logLine{slog.LevelInfo, "lock lost after the commit, which is harmless"}},
-		{"a receiver that fails", Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedFailing}, logLine{slog.LevelWarn, "receiver replaced"}},
-		{"a link lost now and then", Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedLost}, logLine{slog.LevelInfo, "receiver replaced"}},
+		{
+			"a lock lost before the commit",
+			Event{Kind: EventLockLost},
+			logLine{slog.LevelWarn, "lock lost before the commit"},
+		},
+		{
+			"a lock lost after the commit",
+			Event{Kind: EventLockLost, Judgement: Own},
+			logLine{slog.LevelInfo, "lock lost after the commit, which is harmless"},
+		},
+		{
+			"a receiver that fails",
+			Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedFailing},
+			logLine{slog.LevelWarn, "receiver replaced"},
+		},
+		{
+			"a lost link",
+			Event{Kind: EventReceiverReplaced, Reason: receiver.ReplacedLost},
+			logLine{slog.LevelInfo, "receiver replaced"},
+		},
 		{"a worker that is ready", Event{Kind: EventReady}, logLine{slog.LevelInfo, "worker is ready"}},
-		{"a part that is", Event{Kind: EventReady, Detail: "still not ready: store"}, logLine{slog.LevelInfo, "worker partly recovered"}},
-		{"a duplicate", Event{Kind: EventDuplicate, Cause: CauseCommitted}, logLine{slog.LevelDebug, "message committed"}},
-		{"a duplicate of another program's", Event{Kind: EventDuplicate, Cause: CauseCommitted, Detail: "..."}, logLine{slog.LevelWarn, "another program has processed the message"}},
-		{"a conflict", Event{Kind: EventConflict}, logLine{slog.LevelError, "key was already committed with different content"}},
+		{
+			"partial recovery",
+			Event{Kind: EventReady, Detail: "still not ready: store"},
+			logLine{slog.LevelInfo, "worker partly recovered"},
+		},
+		{
+			"a duplicate",
+			Event{Kind: EventDuplicate, Cause: CauseCommitted},
+			logLine{slog.LevelDebug, "message committed"},
+		},
+		{
+			"a duplicate across programs",
+			Event{Kind: EventDuplicate, Cause: CauseCommitted, Detail: "..."},
+			logLine{slog.LevelWarn, "another program has processed the message"},
+		},
+		{
+			"a conflict",
+			Event{Kind: EventConflict},
+			logLine{slog.LevelError, "key was already committed with different content"},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l, logged := lineOf(tt.e)

@@ -33,19 +33,22 @@ func sums(t require.TestingT, reader *sdkmetric.ManualReader) map[string]float64
 			switch d := m.Data.(type) {
 			case metricdata.Sum[int64]:
 				for _, p := range d.DataPoints {
-					found[m.Name+" "+p.Attributes.Encoded(attributes{})] += float64(p.Value)
+					found[m.Name+" "+p.Attributes.Encoded(attributeEncoder{})] += float64(p.Value)
 				}
+
 			case metricdata.Sum[float64]:
 				for _, p := range d.DataPoints {
-					found[m.Name+" "+p.Attributes.Encoded(attributes{})] += p.Value
+					found[m.Name+" "+p.Attributes.Encoded(attributeEncoder{})] += p.Value
 				}
+
 			case metricdata.Gauge[int64]:
 				for _, p := range d.DataPoints {
-					found[m.Name+" "+p.Attributes.Encoded(attributes{})] += float64(p.Value)
+					found[m.Name+" "+p.Attributes.Encoded(attributeEncoder{})] += float64(p.Value)
 				}
+
 			case metricdata.Histogram[float64]:
 				for _, p := range d.DataPoints {
-					found[m.Name+" "+p.Attributes.Encoded(attributes{})] += float64(p.Count)
+					found[m.Name+" "+p.Attributes.Encoded(attributeEncoder{})] += float64(p.Count)
 				}
 			}
 		}
@@ -54,7 +57,7 @@ func sums(t require.TestingT, reader *sdkmetric.ManualReader) map[string]float64
 	return found
 }
 
-func TestMetricsTellTheCasesApart(t *testing.T) {
+func TestMetrics_MatchGolden(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		reader := sdkmetric.NewManualReader()
 		w := e.start(worker.Config{MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))})
@@ -66,6 +69,7 @@ func TestMetricsTellTheCasesApart(t *testing.T) {
 		e.send("a", `{"n":3}`)
 		e.send("b", `not json`)
 		e.await(time.Minute, "finished", func() bool { return e.count(worker.EventFinished) == 5 })
+
 		var lines []string
 		for name, value := range sums(e, reader) {
 			lines = append(lines, fmt.Sprintf("%s = %v", name, value))
@@ -73,26 +77,28 @@ func TestMetricsTellTheCasesApart(t *testing.T) {
 
 		slices.Sort(lines)
 		golden(e, "metrics.txt", strings.Join(lines, "\n")+"\n")
-		e.end(w)
+		e.stop(w)
 	})
 }
 
-func TestEveryWorkerOfAProcessHasItsGauges(t *testing.T) {
+func TestMetrics_GaugesPerWorker(t *testing.T) {
 	o := servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{{}, {Name: "payments"}}}}
 	bubbleWith(t, o, func(e *env) {
 		reader := sdkmetric.NewManualReader()
 		c := worker.Config{MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))}
-		one, other := e.start(c), e.startOver(c, worker.NewBroker(e.client, "payments"))
+		one, other := e.start(c), e.startWithBroker(c, worker.NewBroker(e.client, "payments"))
 		time.Sleep(time.Minute)
+
 		found := fmt.Sprint(sums(e, reader))
 		require.Contains(e, found, "orderworker.breaker.state {messaging.destination.name=orders ")
 		require.Contains(e, found, "orderworker.breaker.state {messaging.destination.name=payments ")
-		e.end(one)
-		e.end(other)
+
+		e.stop(one)
+		e.stop(other)
 	})
 }
 
-func TestSpansContinueTheSendersTrace(t *testing.T) {
+func TestTracing_ContinuesSenderTrace(t *testing.T) {
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	tests := []struct {
 		name       string
@@ -102,11 +108,29 @@ func TestSpansContinueTheSendersTrace(t *testing.T) {
 		failed     bool
 	}{
 		{"by traceparent", map[string]any{"traceparent": parent}, `{"n":1}`, "0af7651916cd43dd8448eb211c80319c", false},
-		{"by Diagnostic-Id", map[string]any{"Diagnostic-Id": parent}, `{"n":1}`, "0af7651916cd43dd8448eb211c80319c", false},
-		{"traceparent before Diagnostic-Id", map[string]any{"traceparent": parent, "Diagnostic-Id": strings.Replace(parent, "0af", "fff", 1)}, `{"n":1}`, "0af7651916cd43dd8448eb211c80319c", false},
-		{"nonsense starts a trace of its own", map[string]any{"traceparent": "00-zz"}, `{"n":1}`, "", false},
-		{"another type starts a trace of its own", map[string]any{"traceparent": int64(7)}, `{"n":1}`, "", false},
-		{"of another sender", map[string]any{"traceparent": strings.Replace(parent, "0af", "fff", 1)}, `{"n":1}`, "fff7651916cd43dd8448eb211c80319c", false},
+		{
+			"by Diagnostic-Id",
+			map[string]any{"Diagnostic-Id": parent},
+			`{"n":1}`,
+			"0af7651916cd43dd8448eb211c80319c",
+			false,
+		},
+		{
+			"traceparent before Diagnostic-Id",
+			map[string]any{"traceparent": parent, "Diagnostic-Id": strings.Replace(parent, "0af", "fff", 1)},
+			`{"n":1}`,
+			"0af7651916cd43dd8448eb211c80319c",
+			false,
+		},
+		{"malformed traceparent starts a new trace", map[string]any{"traceparent": "00-zz"}, `{"n":1}`, "", false},
+		{"non-string traceparent starts a new trace", map[string]any{"traceparent": int64(7)}, `{"n":1}`, "", false},
+		{
+			"different trace ID",
+			map[string]any{"traceparent": strings.Replace(parent, "0af", "fff", 1)},
+			`{"n":1}`,
+			"fff7651916cd43dd8448eb211c80319c",
+			false,
+		},
 		{"a dead letter is a failed span", nil, `nonsense`, "", true},
 	}
 
@@ -114,11 +138,21 @@ func TestSpansContinueTheSendersTrace(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{}, func(e *env) {
 				spans := tracetest.NewSpanRecorder()
-				w := e.start(worker.Config{TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)), ServerAddress: "shop.servicebus.windows.net"})
-				e.sendAll(&azservicebus.Message{MessageID: new("m"), Body: []byte(tt.body), ApplicationProperties: tt.properties})
+				w := e.start(worker.Config{
+					TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)),
+					ServerAddress:  "shop.servicebus.windows.net",
+				})
+
+				e.sendAll(&azservicebus.Message{
+					MessageID:             new("m"),
+					Body:                  []byte(tt.body),
+					ApplicationProperties: tt.properties,
+				})
+
 				e.await(time.Minute, "ended", func() bool { return len(spans.Ended()) == 1 })
 				span := spans.Ended()[0]
 				require.Equal(e, "process orders", span.Name())
+
 				if tt.parent != "" {
 					require.Equal(e, tt.parent, span.SpanContext().TraceID().String())
 					require.True(e, span.Parent().IsRemote())
@@ -141,25 +175,27 @@ func TestSpansContinueTheSendersTrace(t *testing.T) {
 				require.Equal(e, "process", attrs["messaging.operation.name"])
 				require.Equal(e, "shop.servicebus.windows.net", attrs["server.address"])
 				require.NotEmpty(e, attrs["messaging.servicebus.message.enqueued_time"])
+
 				if tt.failed {
 					require.Equal(e, "dead_letter", attrs["messaging.servicebus.disposition_status"])
 					require.Equal(e, "refused", attrs["error.type"])
 					require.Equal(e, "NotJSON", attrs["orderworker.reason"])
-					require.Contains(e, e.logs.String(), `"trace_id":"`+span.SpanContext().TraceID().String()+`","span_id":"`+span.SpanContext().SpanID().String())
+					require.Contains(e, e.logs.String(),
+						`"trace_id":"`+span.SpanContext().TraceID().String()+`","span_id":"`+
+							span.SpanContext().SpanID().String())
 				} else {
 					require.Equal(e, "complete", attrs["messaging.servicebus.disposition_status"])
 					require.NotContains(e, attrs, "error.type")
 				}
 
-				e.end(w)
+				e.stop(w)
 			})
 		})
 	}
 }
 
-// A sender that was not sampled decides for its consumers too, as everywhere in OpenTelemetry; the
-// log lines carry its trace.
-func TestAMessageOfASenderThatWasNotSampledHasNoSpan(t *testing.T) {
+// By default OpenTelemetry follows the parent's sampling decision. Logs still carry the trace ID.
+func TestTracing_UnsampledParent(t *testing.T) {
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00"
 	for _, tt := range []struct {
 		name    string
@@ -172,18 +208,27 @@ func TestAMessageOfASenderThatWasNotSampledHasNoSpan(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{}, func(e *env) {
 				spans := tracetest.NewSpanRecorder()
-				w := e.start(worker.Config{TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans), sdktrace.WithSampler(tt.sampler))})
-				e.sendAll(&azservicebus.Message{MessageID: new("m"), Body: []byte("nonsense"), ApplicationProperties: map[string]any{"Diagnostic-Id": parent}})
+				w := e.start(worker.Config{
+					TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans),
+						sdktrace.WithSampler(tt.sampler)),
+				})
+
+				e.sendAll(&azservicebus.Message{
+					MessageID:             new("m"),
+					Body:                  []byte("nonsense"),
+					ApplicationProperties: map[string]any{"Diagnostic-Id": parent},
+				})
+
 				e.await(time.Minute, "finished", func() bool { return e.count(worker.EventFinished) == 1 })
 				require.Contains(e, e.logs.String(), `"trace_id":"0af7651916cd43dd8448eb211c80319c"`)
-				e.end(w)
+				e.stop(w)
 				require.Len(e, spans.Ended(), tt.spans)
 			})
 		})
 	}
 }
 
-func TestLogLinesHaveFixedKeys(t *testing.T) {
+func TestLog_MatchesGolden(t *testing.T) {
 	bubble(t, servicebus.Queue{MaxDeliveryCount: 2}, func(e *env) {
 		w := e.start(worker.Config{MaxDeliveryCount: 2, Retry: worker.RetryConfig{Attempts: 1}})
 		e.await(time.Minute, "ready", func() bool { return w.Health().Ready })
@@ -197,14 +242,18 @@ func TestLogLinesHaveFixedKeys(t *testing.T) {
 		time.Sleep(time.Minute)
 		e.store.Up()
 		e.await(5*time.Minute, "drained", e.drained)
-		e.end(w)
+		e.stop(w)
+
 		text := e.logs.String()
 		require.NotContains(e, text, "s3cr3t")
 
-		// What depends on the moment or on the order in which messages ran is replaced.
+		// Mask values that depend on timing or scheduling.
 		for pattern, by := range map[string]string{
-			`"time":"[^"]*"`: `"time":"T"`, `"duration_seconds":[0-9.]+`: `"duration_seconds":0`, `[0-9a-f]{64}`: "HASH", `Z\. Stored`: "Z. Stored",
-			`at 20[0-9T:Z-]+`: "at TIME",
+			`"time":"[^"]*"`:             `"time":"T"`,
+			`"duration_seconds":[0-9.]+`: `"duration_seconds":0`,
+			`[0-9a-f]{64}`:               "HASH",
+			`Z\. Stored`:                 "Z. Stored",
+			`at 20[0-9T:Z-]+`:            "at TIME",
 		} {
 			text = regexp.MustCompile(pattern).ReplaceAllString(text, by)
 		}
@@ -215,7 +264,7 @@ func TestLogLinesHaveFixedKeys(t *testing.T) {
 	})
 }
 
-func TestHealthIsServedAsJSON(t *testing.T) {
+func TestHealth_MatchesGolden(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		e.store.OnReady(func(int) error { time.Sleep(time.Second); return nil })
 		w := e.start(worker.Config{})
@@ -231,18 +280,19 @@ func TestHealthIsServedAsJSON(t *testing.T) {
 		e.store.Down(&worker.MisconfiguredError{Cause: fmt.Errorf("forbidden"), Fix: "Give the identity its role."})
 		e.send("m", `{"n":1}`)
 		e.await(time.Minute, "held", func() bool { return w.Health().Held == 1 })
+
 		got += probe("/readyz")
 		require.Contains(e, probe("/healthz"), "404")
-		e.end(w)
+		e.stop(w)
 		got += probe("/readyz")
 		golden(e, "health.txt", regexp.MustCompile(`"20[0-9][^"]*"`).ReplaceAllString(got, `"TIME"`))
 	})
 }
 
-// attributes encodes a set of attributes for people.
-type attributes struct{}
+// attributeEncoder formats attributes as sorted key=value pairs.
+type attributeEncoder struct{}
 
-func (attributes) Encode(i attribute.Iterator) string {
+func (attributeEncoder) Encode(i attribute.Iterator) string {
 	var parts []string
 	for i.Next() {
 		kv := i.Attribute()
@@ -252,4 +302,4 @@ func (attributes) Encode(i attribute.Iterator) string {
 	return "{" + strings.Join(parts, " ") + "}"
 }
 
-func (attributes) ID() attribute.EncoderID { return attribute.EncoderID{} }
+func (attributeEncoder) ID() attribute.EncoderID { return attribute.EncoderID{} }

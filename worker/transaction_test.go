@@ -239,6 +239,7 @@ func TestWithoutRecord_UnsafeEffectsApplyOnce(t *testing.T) {
 					effects, err := h(ctx, m)
 					return effects.WithoutRecord(), err
 				}
+
 				loseResponse := func() {
 					b.env.Services.Faults.Add(fault.On(history.ExecuteBatch).After(fault.DropReply()))
 				}

@@ -16,7 +16,7 @@ import (
 
 func TestTakeOver_WarnsOfHiddenReconciler(t *testing.T) {
 	withClaims(t, worker.TakeOver, func(b *bank) {
-		logs := &logBook{}
+		logs := &logBuffer{}
 		b.config.Logger = slog.New(slog.NewJSONHandler(logs, nil))
 		h := bookingReconciler{returning(worker.Effects{}, errNoResponse)}
 
@@ -30,7 +30,7 @@ func TestTakeOver_WarnsOfHiddenReconciler(t *testing.T) {
 
 func TestWithoutRecord_WarnsWhenPartitionedByID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		logs := &logBook{}
+		logs := &logBuffer{}
 		env := workertest.Start(t, func(o *testenv.Options) { o.PartitionKey = "/id" })
 		b := &bank{T: t, env: env, config: inPartition(t), options: env.StoreOptions()}
 		b.options.InboxRecords = false
@@ -44,6 +44,7 @@ func TestWithoutRecord_WarnsWhenPartitionedByID(t *testing.T) {
 			}
 			return effects, err
 		}))
+
 		process := func(ids ...string) {
 			for _, id := range ids {
 				r := p.Process(b.Context(), bankMessage(id, `{}`))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/storetest"
+	"github.com/orderworker/orderworker/worker/workertest"
 )
 
 func noClient() (*azservicebus.Client, error) { return nil, nil }
@@ -17,43 +18,47 @@ func noDocuments(context.Context, worker.Message) (worker.Effects, error) {
 	return worker.Effects{}, nil
 }
 
-func TestWhatIsMissingIsSaidBeforeTheFirstMessage(t *testing.T) {
+func TestNew_ValidatesArguments(t *testing.T) {
 	broker, store, handler := worker.NewBroker(noClient, "orders"), storetest.NewMem(), worker.HandlerFunc(noDocuments)
 	for _, tt := range []struct {
 		name    string
 		broker  worker.Broker
 		store   worker.Store
 		handler worker.Handler
-		says    string
+		want    string
 	}{
 		{"no broker", nil, store, handler, "broker is nil"},
 		{"no store", broker, nil, handler, "store and handler must not be nil"},
-		{"the store of an open that failed", broker, (*storetest.Mem)(nil), handler, "store and handler must not be nil"},
+		{"typed nil store", broker, (*storetest.Mem)(nil), handler, "store and handler must not be nil"},
 		{"no handler", broker, store, nil, "store and handler must not be nil"},
-		{"a function that is nil", broker, store, worker.HandlerFunc(nil), "store and handler must not be nil"},
+		{"nil HandlerFunc", broker, store, worker.HandlerFunc(nil), "store and handler must not be nil"},
 		{"no queue", worker.NewBroker(noClient, ""), store, handler, "queue name is empty"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := worker.New(worker.Config{}, tt.broker, tt.store, tt.handler)
-			require.ErrorContains(t, err, tt.says)
+			require.ErrorContains(t, err, tt.want)
 		})
 	}
 
 	_, err := worker.New(worker.Config{Observer: worker.ObserverFunc(nil)}, broker, store, handler)
-	require.NoError(t, err, "there may be no observer")
+	require.NoError(t, err, "the observer is optional")
 }
 
-func TestABrokerSaysWhatIsWrongWithItsClients(t *testing.T) {
-	shared, err := azservicebus.NewClientFromConnectionString("Endpoint=sb://127.0.0.1:1;SharedAccessKeyName=a;SharedAccessKey=b;UseDevelopmentEmulator=true", nil)
+func TestBroker_ValidatesClientFactory(t *testing.T) {
+	shared, err := workertest.Start(t).Client()
 	require.NoError(t, err)
 	for _, tt := range []struct {
 		name   string
 		client func() (*azservicebus.Client, error)
-		says   string
+		want   string
 	}{
 		{"no function", nil, "client factory is nil"},
 		{"no client and no error", noClient, "neither a client nor an error"},
-		{"one client for all receivers", func() (*azservicebus.Client, error) { return shared, nil }, "a new client each time"},
+		{
+			"one client for all receivers",
+			func() (*azservicebus.Client, error) { return shared, nil },
+			"a new client each time",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b := worker.NewBroker(tt.client, "orders")
@@ -62,7 +67,7 @@ func TestABrokerSaysWhatIsWrongWithItsClients(t *testing.T) {
 				require.NoError(t, r.Close(t.Context()))
 				_, err = b.Open(t.Context())
 			}
-			require.ErrorContains(t, err, tt.says)
+			require.ErrorContains(t, err, tt.want)
 		})
 	}
 }

@@ -11,17 +11,20 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-func TestMessagesAreStoredAndCompleted(t *testing.T) {
+func TestWorker_StoresAndCompletes(t *testing.T) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		e.sendOrders("o-", 100)
 		w := e.start(worker.Config{})
 		e.await(time.Minute, "drained", e.drained)
+
 		require.Equal(e, 100, e.mem.Len())
 		require.Equal(e, 1, e.maxDeliveries())
 		require.Equal(e, 100, e.count(worker.EventCreated))
-		require.LessOrEqual(e, e.ops(history.Release), 5, "no message is taken that has no slot, but for those that meet the moment between two calls")
+		require.LessOrEqual(e, e.ops(history.Release), 5,
+			"only messages that arrive between receive calls are released")
 		require.True(e, w.Health().Ready)
-		e.end(w)
+
+		e.stop(w)
 		require.Equal(e, 100, e.count(worker.EventFinished))
 		require.Zero(e, e.broker.Connections())
 	})

@@ -12,8 +12,8 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// fakeBroker is a broker for what the embedded one cannot do: calls that never return, or return
-// nonsense. Messages that are abandoned or left do not come again.
+// fakeBroker simulates failures that the emulator cannot, such as SDK calls that hang or panic. It
+// never redelivers.
 type fakeBroker struct {
 	// open returns the nth receiver, from 1.
 	open func(n int) *fakeReceiver
@@ -23,7 +23,7 @@ type fakeBroker struct {
 	opened    int
 	closed    int
 	settled   map[string]int // by verb
-	tokenOnly int            // settlements of objects that were not received
+	tokenOnly int            // settlements by lock token alone
 }
 
 var _ worker.Broker = (*fakeBroker)(nil)
@@ -38,6 +38,7 @@ func (b *fakeBroker) Open(context.Context) (worker.Receiver, error) {
 	if b.open != nil {
 		r = b.open(b.opened)
 	}
+
 	r.broker = b
 	return r, nil
 }
@@ -54,8 +55,8 @@ func (b *fakeBroker) opens() int {
 	return b.opened
 }
 
-// fakeReceiver does what its functions say, and otherwise hands out the messages of its broker and
-// consents to everything.
+// fakeReceiver calls its hooks if they are set. Otherwise it delivers the broker's queue and every
+// call succeeds.
 type fakeReceiver struct {
 	broker  *fakeBroker
 	receive func(ctx context.Context, n int) ([]*azservicebus.ReceivedMessage, error)
@@ -69,7 +70,9 @@ type fakeReceiver struct {
 
 var _ worker.Receiver = (*fakeReceiver)(nil)
 
-func (r *fakeReceiver) ReceiveMessages(ctx context.Context, n int, _ *azservicebus.ReceiveMessagesOptions) ([]*azservicebus.ReceivedMessage, error) {
+func (r *fakeReceiver) ReceiveMessages(
+	ctx context.Context, n int, _ *azservicebus.ReceiveMessagesOptions,
+) ([]*azservicebus.ReceivedMessage, error) {
 	if r.receiving.Swap(true) {
 		return nil, errors.New("ReceiveMessages() cannot be called concurrently")
 	}
@@ -83,6 +86,7 @@ func (r *fakeReceiver) ReceiveMessages(ctx context.Context, n int, _ *azserviceb
 		if messages := r.broker.take(n); len(messages) > 0 {
 			return messages, nil
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -100,14 +104,18 @@ func (b *fakeBroker) take(n int) []*azservicebus.ReceivedMessage {
 	return messages
 }
 
-func (r *fakeReceiver) PeekMessages(ctx context.Context, _ int, _ *azservicebus.PeekMessagesOptions) ([]*azservicebus.ReceivedMessage, error) {
+func (r *fakeReceiver) PeekMessages(
+	ctx context.Context, _ int, _ *azservicebus.PeekMessagesOptions,
+) ([]*azservicebus.ReceivedMessage, error) {
 	if r.peek != nil {
 		return r.peek(ctx)
 	}
 	return nil, nil
 }
 
-func (r *fakeReceiver) RenewMessageLock(ctx context.Context, m *azservicebus.ReceivedMessage, _ *azservicebus.RenewMessageLockOptions) error {
+func (r *fakeReceiver) RenewMessageLock(
+	ctx context.Context, m *azservicebus.ReceivedMessage, _ *azservicebus.RenewMessageLockOptions,
+) error {
 	if r.renew != nil {
 		return r.renew(ctx, m)
 	}
@@ -137,15 +145,21 @@ func (r *fakeReceiver) verb(ctx context.Context, verb string, m *azservicebus.Re
 	return nil
 }
 
-func (r *fakeReceiver) CompleteMessage(ctx context.Context, m *azservicebus.ReceivedMessage, _ *azservicebus.CompleteMessageOptions) error {
+func (r *fakeReceiver) CompleteMessage(
+	ctx context.Context, m *azservicebus.ReceivedMessage, _ *azservicebus.CompleteMessageOptions,
+) error {
 	return r.verb(ctx, "complete", m)
 }
 
-func (r *fakeReceiver) AbandonMessage(ctx context.Context, m *azservicebus.ReceivedMessage, _ *azservicebus.AbandonMessageOptions) error {
+func (r *fakeReceiver) AbandonMessage(
+	ctx context.Context, m *azservicebus.ReceivedMessage, _ *azservicebus.AbandonMessageOptions,
+) error {
 	return r.verb(ctx, "abandon", m)
 }
 
-func (r *fakeReceiver) DeadLetterMessage(ctx context.Context, m *azservicebus.ReceivedMessage, _ *azservicebus.DeadLetterOptions) error {
+func (r *fakeReceiver) DeadLetterMessage(
+	ctx context.Context, m *azservicebus.ReceivedMessage, _ *azservicebus.DeadLetterOptions,
+) error {
 	return r.verb(ctx, "dead-letter", m)
 }
 
@@ -159,11 +173,16 @@ func (r *fakeReceiver) Close(ctx context.Context) error {
 	return nil
 }
 
-// fakeMessage is a message as if just received.
+// fakeMessage returns a first delivery with a fresh lock.
 func fakeMessage(id, body string) *azservicebus.ReceivedMessage {
 	sequence := time.Now().UnixNano()
 	return &azservicebus.ReceivedMessage{
-		MessageID: id, Body: []byte(body), DeliveryCount: 1, SequenceNumber: &sequence,
-		LockToken: [16]byte{byte(sequence), byte(sequence >> 8), 1}, EnqueuedTime: new(time.Now()), LockedUntil: new(time.Now().Add(time.Minute)),
+		MessageID:      id,
+		Body:           []byte(body),
+		DeliveryCount:  1,
+		SequenceNumber: &sequence,
+		LockToken:      [16]byte{byte(sequence), byte(sequence >> 8), 1},
+		EnqueuedTime:   new(time.Now()),
+		LockedUntil:    new(time.Now().Add(time.Minute)),
 	}
 }

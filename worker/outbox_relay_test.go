@@ -1,0 +1,124 @@
+package worker_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/testenv/servicebus"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/storetest"
+)
+
+func TestRelay_OnlyOneReplicaSends(t *testing.T) {
+	outboxBubble(t, func(e *env) {
+		first, second := e.start(sending(e)), e.start(sending(e))
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
+		e.sendOrders("o-", 20)
+		e.await(5*time.Minute, "drained", e.drained)
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
+
+		e.await(10*time.Minute, "all sent", func() bool { return len(unique(e.arrivedAt("stock"))) == 40 })
+		time.Sleep(10 * time.Minute)
+		require.Len(e, e.arrivedAt("stock"), 40, "nothing is sent twice")
+
+		e.stop(first)
+		e.stop(second)
+	})
+}
+
+func TestRelay_SkipsForeignDestinations(t *testing.T) {
+	outboxBubble(t, func(e *env) {
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
+		w := e.start(sending(e))
+		e.send("1", `{}`)
+		e.await(time.Minute, "drained", e.drained)
+		e.stop(w)
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
+
+		other := sending(e)
+		other.Outbox.Destinations = []string{"parcels"}
+		w = e.start(other)
+		time.Sleep(time.Hour)
+
+		require.Empty(e, e.arrivedAt("stock"), "the name may mean a different queue in this namespace")
+		require.Contains(e, e.logs.lines("outbox_waiting")[0]["error"], "WORKER_DESTINATIONS")
+		left, err := e.mem.Overdue(e.Context(), time.Hour, 10, anyOutbox)
+		require.NoError(e, err)
+		require.Len(e, left, 1, "the outbox is unchanged")
+		e.stop(w)
+	})
+}
+
+func TestRelay_RejectsStaleOutbox(t *testing.T) {
+	outboxBubble(t, func(e *env) {
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
+		w := e.start(sending(e))
+		e.send("1", `{}`)
+		e.await(time.Minute, "drained", e.drained)
+		e.stop(w)
+		left, err := e.mem.Overdue(e.Context(), 0, 10, anyOutbox)
+		require.NoError(e, err)
+		require.Len(e, left, 1)
+
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
+		c := sending(e)
+		p, err := worker.NewPipeline(c, e.mem, e.handler)
+		require.NoError(e, err)
+
+		_, err = p.Relay(e.Context(), left[0])
+		require.NoError(e, err)
+		_, err = p.Relay(e.Context(), left[0])
+		var moved *worker.StateMovedError
+		require.ErrorAs(e, err, &moved)
+		require.Len(e, e.arrivedAt("stock"), 2)
+		require.NoError(e, c.Outbox.Sender.Close(e.Context()))
+	})
+}
+
+// lossyOutbox injects errors into Sent.
+type lossyOutbox struct {
+	*storetest.Faulty
+	sent func() error
+}
+
+func (l lossyOutbox) Sent(ctx context.Context, u worker.Unsent) error {
+	if err := l.sent(); err != nil {
+		return err
+	}
+	return l.Faulty.Sent(ctx, u)
+}
+
+// Without the delete permission, each process sends an outbox only once.
+func TestRelay_RemembersUnrecordedSends(t *testing.T) {
+	outboxBubble(t, func(e *env) {
+		w, err := worker.New(worker.Config{Observer: e, Outbox: sending(e).Outbox},
+			worker.NewBroker(e.client, "orders"), lossyOutbox{e.store, func() error {
+				return &worker.MisconfiguredError{Cause: errors.New("no delete permission")}
+			}}, e.handler)
+
+		require.NoError(e, err)
+		ctx, cancel := context.WithCancel(e.Context())
+		done := make(chan struct{})
+		go func() { defer close(done); _ = w.Run(ctx) }()
+		e.send("1", `{}`)
+		e.await(time.Minute, "drained", e.drained)
+		time.Sleep(30 * time.Minute)
+
+		require.Len(e, e.arrivedAt("stock"), 2)
+		require.ErrorContains(e, e.seen(worker.EventWaiting)[0].Err, "no delete permission")
+		cancel()
+		<-done
+		other := e.start(sending(e))
+		e.await(5*time.Minute, "relayed", func() bool { return e.count(worker.EventRelayed) == 1 })
+
+		require.Len(e, e.arrivedAt("stock"), 4)
+		require.Len(e, unique(e.arrivedAt("stock")), 2)
+		time.Sleep(10 * time.Minute)
+		require.Len(e, e.arrivedAt("stock"), 4, "no resend after the send is recorded")
+		e.stop(other)
+	})
+}

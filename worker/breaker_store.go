@@ -13,7 +13,7 @@ import (
 func reportOf(r *progress) breaker.Report {
 	report := breaker.Report{RetryAfter: r.RetryAfter, Err: r.Err}
 	switch r.Cause {
-	case 0:
+	case causeNone:
 		if r.holdsClaim() {
 			report.Response = breaker.Wrote
 		}
@@ -27,7 +27,8 @@ func reportOf(r *progress) breaker.Report {
 	case CauseUncertain:
 		// A conflict on one document ID is never a store outage, even if nothing else commits.
 		if r.refused && r.Reason != reason.ConflictUnread {
-			report.Response, report.Err = breaker.Refused, rejectedWriteError(r.Err)
+			report.Response = breaker.Refused
+			report.Err = rejectedWriteError(r.Err)
 		}
 	case CauseUnavailable:
 		report.Response = breaker.Unavailable
@@ -38,11 +39,14 @@ func reportOf(r *progress) breaker.Report {
 	return report
 }
 
-// applyBlame gives the cause that fits the side which is to blame for a write that failed.
+// applyBlame reclassifies a failed write if the circuit breaker, which sees the results of all
+// messages, attributes it differently than the store's error did.
 func (r *progress) applyBlame(on breaker.Blame) {
 	switch {
 	case on == breaker.Store && r.Cause == CauseUncertain:
-		r.Cause, r.Reason, r.Err = CauseUnavailable, "", rejectedWriteError(r.Err)
+		r.Cause = CauseUnavailable
+		r.Reason = ""
+		r.Err = rejectedWriteError(r.Err)
 	case on == breaker.Message && r.Cause != CauseUncertain:
 		r.Cause = CauseUnstorable
 		r.Reason = reason.NeverStorable
@@ -57,17 +61,20 @@ func rejectedWriteError(err error) error {
 	return fmt.Errorf("the store passes health probes, but rejected a write and has accepted none since: %w", err)
 }
 
-// probe asks the store once, within the time that a commit has.
+// probe checks the store's health once, within the store timeout.
 func (w *Worker) probe(ctx context.Context) breaker.Report {
 	pctx, cancel := context.WithTimeout(ctx, w.config.StoreTimeout)
 	defer cancel()
+
 	err := supervise.Do(pctx, nil, callGrace, w.storeReady)
 	if err == nil {
 		return breaker.Report{Response: breaker.Responded}
 	}
+
 	var r progress
-	if r.failed(ctx, err); r.Cause != CauseMisconfigured {
-		r.Cause = CauseUnavailable // whatever it was, it was no message's fault
+	r.failed(ctx, err)
+	if r.Cause != CauseMisconfigured {
+		r.Cause = CauseUnavailable // a probe has no message to blame
 	}
 	return reportOf(&r)
 }

@@ -38,26 +38,27 @@ type Broker interface {
 	Queue() string
 }
 
-// NewBroker returns a broker for one queue. It asks client for a new client for each receiver, and
-// closes it with it, so client must make one each time.
+// NewBroker returns a broker for one queue. It calls client once per receiver and closes the client
+// with that receiver, so client must return a new client each time.
 func NewBroker(client func() (*azservicebus.Client, error), queue string) Broker {
 	return &sdkBroker{client: client, queue: queue}
 }
 
 // NewSubscriptionBroker returns a broker for one subscription of a topic, like [NewBroker].
-// Consumers of several subscriptions that share a container need names, or they take each other's
-// messages for their own: see [admission.Config.Consumer].
+// Consumers of several subscriptions that share a container need distinct names, or each would drop
+// its copy of a message as a duplicate. See [admission.Config.Consumer].
 func NewSubscriptionBroker(client func() (*azservicebus.Client, error), topic, subscription string) Broker {
-	return NewBroker(client,
-		topic+"/Subscriptions/"+subscription) // the path by which the service and its client know it
+	// Service Bus and its client address a subscription as a queue with this path.
+	return NewBroker(client, topic+"/Subscriptions/"+subscription)
 }
 
 type sdkBroker struct {
 	client func() (*azservicebus.Client, error)
 	queue  string
+
 	mu     sync.Mutex
-	shared *sessionClient                      // for acceptors to come
-	last   atomic.Pointer[azservicebus.Client] // of the newest receiver
+	shared *sessionClient                      // used by the next session acceptor
+	last   atomic.Pointer[azservicebus.Client] // detects a factory that reuses its client
 }
 
 func (b *sdkBroker) Queue() string { return b.queue }
@@ -68,6 +69,7 @@ func (b *sdkBroker) Open(ctx context.Context) (Receiver, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r, err := client.NewReceiverForQueue(b.queue, nil)
 	if err != nil {
 		return nil, errors.Join(err, client.Close(ctx))

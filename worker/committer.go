@@ -18,8 +18,8 @@ var (
 	// ErrKeyReused means that the caller has used the key for another operation or other content.
 	// Over HTTP, respond with 422.
 	ErrKeyReused = errors.New("worker: the key was used for a different request")
-	// ErrRequestInProgress means that another attempt holds the claim on the key. Over HTTP, respond
-	// with 409. It occurs only with [ClaimConfig].
+	// ErrRequestInProgress means that another attempt holds the claim on the key. Over HTTP,
+	// respond with 409. It occurs only with [ClaimConfig].
 	ErrRequestInProgress = errors.New("worker: a request with this key is in progress")
 )
 
@@ -30,8 +30,8 @@ type Request struct {
 	Caller string
 	// Key is the caller's idempotency key. Caller and Key together may have 1,000 bytes.
 	Key string
-	// Operation identifies the action and its target, such as "POST /orders/7/cancel". It is compared
-	// along with Body. The handler sees it as the message's Subject.
+	// Operation identifies the action and its target, such as "POST /orders/7/cancel". It is
+	// compared along with Body. The handler sees it as the message's Subject.
 	Operation string
 	// Body is the content. It may be empty.
 	Body []byte
@@ -111,8 +111,8 @@ func (c *Committer) observe(e Event) {
 }
 
 // Commit runs h for a new request, commits its effects and sends its messages. For a repeated
-// request it returns the stored outcome. If a document that h read changes before the commit, h runs
-// again, for up to [Config.HandlerTimeout].
+// request it returns the stored outcome. If a document that h read changes before the commit, h
+// runs again, for up to [Config.HandlerTimeout].
 //
 // The error is [ErrKeyReused], [ErrRequestInProgress], a [*reason.Refusal] for an invalid request,
 // or a [*RejectError] from the handler. After any other error the request may or may not be

@@ -24,16 +24,19 @@ type conflictRun struct {
 
 func newConflicts() *conflicts { return &conflicts{runs: map[string]conflictRun{}} }
 
-// count adds a conflict on a document id and returns how many there were without a pause of
-// conflictWindow.
+// count records a conflict on a document ID and returns the number so far. The count restarts after
+// conflictWindow without a conflict.
 func (c *conflicts) count(id string, now time.Time) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	run := c.runs[id]
 	if now.Sub(run.last) > conflictWindow {
 		run.count = 0
 	}
-	run.count, run.last = run.count+1, now
+	run.count++
+	run.last = now
+
 	if _, known := c.runs[id]; !known && len(c.runs) >= maxConflicts {
 		clear(c.runs)
 	}

@@ -13,8 +13,8 @@ import (
 const (
 	PropertyReason     = "orderworker-reason"
 	PropertyDocumentID = "orderworker-document-id"
-	// PropertyPartition is the partition in which the worker looked for the record. It is left out
-	// where that is the document id.
+	// PropertyPartition is the partition of the inbox record. It is omitted if it equals the
+	// document ID.
 	PropertyPartition   = "orderworker-partition"
 	PropertyStoredHash  = "orderworker-stored-hash"
 	PropertyArrivedHash = "orderworker-arrived-hash"
@@ -91,7 +91,7 @@ func noteOf(r Result, program, version string) deadLetterNote {
 // bare returns a minimal note, for use when the broker rejects the full one.
 func (n deadLetterNote) bare() deadLetterNote { return deadLetterNote{reason: n.reason} }
 
-// paths lists the pointers for programs to read.
+// paths returns the differing JSON pointers in the format of [PropertyPaths].
 func paths(differences []fingerprint.Difference) []string {
 	p := make([]string, 0, len(differences))
 	for _, d := range differences {
@@ -103,13 +103,13 @@ func paths(differences []fingerprint.Difference) []string {
 	return p
 }
 
-// quoteControls returns a path as it is, or as a string of JSON when a control character in it
-// would break the line.
+// quoteControls returns path as a JSON string if it contains a control character, which could break
+// the one-path-per-line format. Other paths are unchanged.
 func quoteControls(path string) string {
 	if !strings.ContainsFunc(path, unicode.IsControl) {
 		return path
 	}
-	text, _ := json.Marshal(path) // A string has no error.
+	text, _ := json.Marshal(path) // a string cannot fail
 	return string(text)
 }
 

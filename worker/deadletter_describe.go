@@ -9,7 +9,8 @@ import (
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
-// describe explains an adverse judgement to an operator.
+// describe returns the dead-letter description for a judgement that is not a commit. The text is
+// for operators; programs use the reason code and properties.
 func describe(r Result) string {
 	key := r.Commit.Key.String()
 	e := r.Outcome.Existing
@@ -75,7 +76,7 @@ func describe(r Result) string {
 	return ""
 }
 
-// byProgram names the program of a record where it is known.
+// byProgram returns the record's program and version in parentheses, or "" if unknown.
 func byProgram(r Record) string {
 	if r.Program == "" {
 		return ""
@@ -83,7 +84,7 @@ func byProgram(r Record) string {
 	return " (" + strings.TrimSpace(r.Program+" "+r.ProgramVersion) + ")"
 }
 
-// describeHashes names the two hashes of a conflict.
+// describeHashes formats the two hashes of a conflict.
 func describeHashes(stored, arrived string) string {
 	if arrived == "" {
 		return fmt.Sprintf(

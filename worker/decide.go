@@ -5,39 +5,37 @@ type Cause int
 
 // The causes. Two of them allow a message to be completed: [CauseCommitted] and [CauseIgnored].
 const (
-	// CauseCommitted: the documents are known to be committed, by this pass or before. See
+	// CauseCommitted: the effects are known to be committed, by this pass or an earlier one. See
 	// [Judgement].
 	CauseCommitted Cause = iota + 1
-	// CauseRefused: the message cannot be admitted.
+	// CauseRefused: the message failed admission, for example because it has no key.
 	CauseRefused
 	// CauseRejected: the handler rejected the message.
 	CauseRejected
 	// CauseConflict: the stored record does not match this message.
 	CauseConflict
-	// CauseUnstorable: the store can never take the message.
+	// CauseUnstorable: the store permanently rejects the message.
 	CauseUnstorable
-	// CauseInvalidEffects: the handler returned documents that no store, or this one, can ever
-	// take.
+	// CauseInvalidEffects: the handler's effects failed validation.
 	CauseInvalidEffects
 	// CauseHandlerError: the handler failed.
 	CauseHandlerError
 	// CauseHandlerPanic: the handler panicked.
 	CauseHandlerPanic
-	// CauseHandlerTimeout: the handler was too slow.
+	// CauseHandlerTimeout: the handler exceeded [Config.HandlerTimeout].
 	CauseHandlerTimeout
-	// CauseRetryLater: the handler asks for a later retry and blames something else than the
-	// message.
+	// CauseRetryLater: the handler returned [RetryAfter].
 	CauseRetryLater
 	// CauseUncertain: the commit failed for a reason that is specific to the message and may be
 	// transient.
 	CauseUncertain
-	// CauseUnavailable: the store cannot be used now.
+	// CauseUnavailable: the store is temporarily unavailable.
 	CauseUnavailable
 	// CauseMisconfigured: the store is unusable until an operator fixes its configuration.
 	CauseMisconfigured
 	// CauseLockTooShort: the lock is too short for a commit and cannot be renewed.
 	CauseLockTooShort
-	// CauseStopped: the worker must stop before the message is committed.
+	// CauseStopped: processing was interrupted before the commit, usually by shutdown.
 	CauseStopped
 	// CauseLockLost: the lock was lost before the message was committed.
 	CauseLockLost
@@ -54,6 +52,7 @@ const (
 	CauseHandlerOutage
 )
 
+// String returns the name used in logs and metrics, such as "handler_error".
 func (c Cause) String() string {
 	names := [...]string{
 		"none",
@@ -89,11 +88,11 @@ func (c Cause) String() string {
 type action int
 
 const (
-	// leave settles nothing: the message comes back when its lock ends.
+	// leave does not settle the message, which is redelivered when its lock expires.
 	leave action = iota
 	complete
 	deadLetter
-	// retry tries again after a wait, in place.
+	// retry waits under the lock and runs again within the same delivery.
 	retry
 	// hold waits until the store is available.
 	hold
@@ -108,7 +107,8 @@ func (a action) String() string {
 	return [...]string{"leave", "complete", "dead-letter", "retry", "hold", "abandon", "delay", "defer"}[a]
 }
 
-// facts are all that the decision on a message depends on.
+// facts are the inputs of [decide]. They are plain values, so the policy can be tested without a
+// broker or a clock.
 type facts struct {
 	cause Cause
 	// lockLost is true if the message can no longer be settled.
@@ -134,9 +134,9 @@ type facts struct {
 // returns false if the delivery count is unknown.
 func (f facts) last() bool { return f.deliveries > 0 && int64(f.deliveries) >= int64(f.maxDeliveries) }
 
-// spare reports whether the message is known to have two deliveries more, so that it survives being
-// abandoned and one accident besides, such as a receiver that is given up while the message is on
-// its way to it.
+// spare reports whether the message is known to have at least two more deliveries. It can then be
+// abandoned and still survive one lost delivery, as when a receiver is replaced while the message
+// is in transit.
 func (f facts) spare() bool {
 	return f.deliveries > 0 && int64(f.deliveries)+1 < int64(f.maxDeliveries)
 }
@@ -148,6 +148,7 @@ func decide(f facts) action {
 		return leave
 	}
 
+	// The result of a claimed run exists only in this process, so a redelivery could not commit it.
 	if f.pinned && !f.stopping && (f.cause == CauseUncertain || f.cause == CauseStateMoved) {
 		if f.triesLeft || f.spreadLeft {
 			return retry
@@ -166,11 +167,10 @@ func decide(f facts) action {
 		}
 		return giveUpLater(f)
 	case CauseHandlerTimeout:
-		// A handler that used up its time once would double it here, so its next try is another
-		// delivery's.
+		// Another attempt could take the whole timeout again, so it is left to the next delivery.
 		return giveUpLater(f)
 	case CauseRetryLater, CauseStateMoved, CauseInProgress:
-		// It is not the message's fault, so it is tried again as long as it may be held.
+		// The message is not at fault, so retries are limited by hold time instead of attempts.
 		switch {
 		case f.holdLeft && !f.stopping:
 			return retry
@@ -214,8 +214,8 @@ func giveUpLater(f facts) action {
 	return giveUp(f)
 }
 
-// abandonOrLeave ends a delivery that failed by no fault of the message. Nothing that we could
-// settle saves the last delivery from the broker's delivery limit, so it is left alone.
+// abandonOrLeave ends a delivery that failed through no fault of the message. The last delivery is
+// left unsettled, because abandoning it would only make the broker dead-letter it sooner.
 func abandonOrLeave(f facts) action {
 	if f.last() {
 		return leave

@@ -13,7 +13,7 @@ import (
 // A delivery is one message in flight. Except for its lock, one goroutine uses it at a time.
 type delivery struct {
 	message  *azservicebus.ReceivedMessage
-	sequence int64 // 0 if the broker gave none
+	sequence int64 // 0 if the broker did not set one
 	lock     *lock
 	received time.Time
 	span     trace.SpanContext
@@ -27,16 +27,16 @@ type delivery struct {
 	// credit releases the receive credit. It is nil once called.
 	credit   func()
 	hasSlot  bool
-	priority priority // of the slot
+	priority priority // with which the slot was acquired
 	parked   bool     // see [Worker.park]
 	settling bool     // see [Worker.queueForSettlement]
 	madeRoom bool     // see [Worker.makeRoom]
 
 	note     waitlist.Note
-	began    time.Time // of the latest handler run
-	probe    bool      // it probes a downstream outage
+	began    time.Time // when the latest handler run began
+	probe    bool      // the message is probing a downstream outage
 	dropped  bool      // see [Worker.dropBody]
-	delayed  bool      // it has waited for its next delivery
+	delayed  bool      // the delay before the next delivery has passed
 	panicked bool      // a panic has been reported
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/receiver"
 )
 
-// A lock is the lock of one delivery, as this process may rely on it: by elapsed monotonic time
-// since the call that got or renewed it, never by the broker's clock alone. It is safe for
+// A lock tracks when a message or session lock expires. It measures monotonic time since the lock
+// was acquired or renewed, because the broker's clock may differ from ours. It is safe for
 // concurrent use.
 type lock struct {
 	token    [16]byte
@@ -22,9 +22,9 @@ type lock struct {
 
 	mu          sync.Mutex
 	until       time.Time     // by the monotonic clock
-	span        time.Duration // how long the lock lasts when renewed, as far as is known
-	lost        bool          // the broker said so
-	everRenewed bool          // it was renewed
+	span        time.Duration // best estimate of the queue's lock duration
+	lost        bool          // the broker reported the lock as lost
+	everRenewed bool
 }
 
 // shortestLock is the shortest lock duration that Service Bus can be configured with.
@@ -38,13 +38,20 @@ func newLock(token [16]byte, duration time.Duration, lockedUntil *time.Time) *lo
 	if lockedUntil != nil {
 		left = min(left, max(receiver.WallUntil(*lockedUntil, now), 0))
 	}
-	return &lock{token: token, duration: duration, until: now.Add(left), span: max(left, min(duration, shortestLock))}
+
+	return &lock{
+		token:    token,
+		duration: duration,
+		until:    now.Add(left),
+		span:     max(left, min(duration, shortestLock)),
+	}
 }
 
-// left returns how much longer the lock lasts, 0 when it has ended.
+// left returns the time until the lock expires, or 0 if it is expired or lost.
 func (l *lock) left() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.lost {
 		return 0
 	}
@@ -58,33 +65,36 @@ func (l *lock) renewed(start time.Time, lockedUntil *time.Time) {
 	if lockedUntil != nil {
 		span = min(span, max(receiver.WallUntil(*lockedUntil, start), shortestLock))
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.span, l.everRenewed = span, true
+
+	l.span = span
+	l.everRenewed = true
 	if until := start.Add(span); until.After(l.until) {
 		l.until = until
 	}
 }
 
-// untilRenewal returns how long to wait before the lock is renewed: until half of it has passed.
+// untilRenewal returns the time until the next renewal, which is due halfway to expiry.
 func (l *lock) untilRenewal() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return max(time.Until(l.until)-l.span/2, 0)
 }
 
-// covers reports whether the lock lasts long enough to start a call of at most d. Renewal goes on
-// during the call, so half of a short lock is enough.
+// covers reports whether enough of the lock is left to start a call that takes up to d. Renewal
+// continues during the call, so half of a short lock is enough.
 func (l *lock) covers(d time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.lost && time.Until(l.until) >= min(d, l.span/2)
 }
 
-// fresh reports whether enough of the lock is left to begin work without asking the broker first.
+// fresh reports whether enough of the lock is left to start processing without renewing it first.
 func (l *lock) fresh() bool { return l.left() >= min(l.duration/4, shortestLock) }
 
-// lose records that the broker no longer knows the lock, and reports whether it was ever renewed.
+// lose marks the lock as lost, and reports whether it was ever renewed.
 func (l *lock) lose() (renewed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -96,14 +106,16 @@ func (l *lock) lose() (renewed bool) {
 // be valid at the broker.
 const minRenewal = 2 * time.Second
 
-// renewLockLoop renews the lock of d half way to its end, until ctx ends, and reports whether the lock was
-// lost. A renewal that fails otherwise is repeated until the lock has ended by our clock.
+// renewLockLoop keeps the lock of d renewed until ctx ends or the lock is lost. A failed renewal is
+// retried until the lock expires by the local clock.
 func (w *Worker) renewLockLoop(ctx context.Context, d *delivery) (lost bool) {
-	for failed := false; ; failed = !w.renew(ctx, d) && ctx.Err() == nil {
+	failed := false
+	for {
 		left := d.lock.left()
 		if left == 0 {
 			return true
 		}
+
 		wait := d.lock.untilRenewal()
 		if failed {
 			wait = min(left/4+50*time.Millisecond, 5*time.Second)
@@ -111,12 +123,14 @@ func (w *Worker) renewLockLoop(ctx context.Context, d *delivery) (lost bool) {
 		if !backoff.Sleep(ctx, wait) {
 			return false
 		}
+
+		failed = !w.renew(ctx, d) && ctx.Err() == nil
 	}
 }
 
-// renew renews the lock of d once, and reports whether that worked. It renews a copy that carries
-// only the lock token: the client writes the new time into the message without a lock, and needs
-// nothing else of it.
+// renew renews the lock of d once and reports whether it succeeded. It passes a message that has
+// only the lock token, because the client writes the new expiry into the message without
+// synchronisation.
 func (w *Worker) renew(ctx context.Context, d *delivery) bool {
 	l, err := d.session, error(nil)
 	if l == nil {
@@ -146,12 +160,13 @@ func (w *Worker) renew(ctx context.Context, d *delivery) bool {
 		return true
 	case brokerfault.LockLost:
 		l.Succeeded()
-		if renewed := d.lock.lose(); left > 0 && !renewed && d.session == nil {
+		renewed := d.lock.lose()
+		if left > 0 && !renewed && d.session == nil {
 			w.receiver.LostEarly(d.received)
 		}
 	default:
-		if d.session == nil &&
-			!errors.Is(ctx.Err(), context.Canceled) { // whatever the cause: what we cut short says nothing of the link
+		// A call that the worker cancelled is no evidence that the link is broken.
+		if d.session == nil && !errors.Is(ctx.Err(), context.Canceled) {
 			w.receiver.Failed(l, err)
 		}
 	}

@@ -35,6 +35,17 @@
 // The guarantee, its conditions and its limits are stated in
 // https://github.com/orderworker/orderworker/blob/main/docs/guarantees.md.
 //
+// # Terms
+//
+//   - The key identifies a message for deduplication. By default it is the MessageId.
+//   - The inbox record is the stored proof that a key was committed. It holds a hash of the
+//     content.
+//   - A delivery is one receipt of a message, under one lock. Service Bus dead-letters a message
+//     that has used up its deliveries, so the worker retries within a delivery where it can.
+//   - A run is one call of the handler. A pass is one attempt to commit a message, which may take
+//     several runs.
+//   - A slot is one unit of [Config.Concurrency].
+//
 // # Concurrency
 //
 //  1. At most Concurrency handlers run at a time, including any that ignored cancellation. Messages

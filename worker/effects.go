@@ -26,7 +26,7 @@ type Effects struct {
 	ignored       string
 	withoutRecord bool
 	replay        time.Duration
-	twoVersions   bool // of two documents, of which only one could decide
+	twoVersions   bool // SetVersion was called for two documents, which is invalid
 	resolved      bool // see [Done]
 }
 
@@ -40,8 +40,7 @@ func Create(documents ...Document) Effects { return Effects{Documents: documents
 func Apply(changes ...Change) Effects { return Effects{Changes: changes} }
 
 // Ignore completes a message without storing anything, so a repeat runs the handler again. The
-// message is counted under the code word, which follows the rules of [Reject] and defaults to
-// "Ignored".
+// message is counted under code, which follows the rules of [Reject] and defaults to "Ignored".
 func Ignore(code string) Effects { return Effects{ignored: sanitizeCode(code, defaultIgnoreCode)} }
 
 // defaultIgnoreCode is the default code of [Ignore].
@@ -68,10 +67,10 @@ func (e Effects) repeatable() bool {
 
 // A Version orders the messages that change one document. Deduplication alone is not ordering.
 type Version struct {
-	// Document is the id of the document. One of [Effects.Changes] changes it.
+	// Document is the ID of a document in [Effects.Changes].
 	Document string
-	// Path is the JSON pointer of the version in the document, such as "/version". The handler sets
-	// the value there, too.
+	// Path is the JSON pointer of the version in the document, such as "/version". The change must
+	// write Value there.
 	Path string
 	// Value is the message's version, from 0 to 2^53-1.
 	Value int64
@@ -94,14 +93,14 @@ const (
 // conditional on that read.
 type Change struct {
 	Kind ChangeKind
-	// ID is the document's own id, not one that is derived from the message.
+	// ID is the document's ID. It is used as is, not derived from the message key.
 	ID string
 	// Content is the whole document, for an insert, upsert or replace. The store sets its id and
 	// partition key.
 	Content []byte
-	// ETag, when set, must still be that of the document. Otherwise the handler runs again.
+	// ETag, if set, must match the stored document. Otherwise the handler runs again.
 	ETag string
-	// Operations are those of a patch, at most [MaxPatchOperations].
+	// Operations lists up to [MaxPatchOperations] operations of a patch.
 	Operations []PatchOperation
 	// Condition is the Cosmos DB filter predicate of a patch. See [Change.Where].
 	Condition string
@@ -116,7 +115,7 @@ type Change struct {
 	err           error // why [Doc.Save] has no Content
 }
 
-// MaxPatchOperations is the number of operations that Cosmos DB takes in one patch.
+// MaxPatchOperations is the Cosmos DB limit on operations per patch.
 // [Effects.SetVersion] adds one.
 const MaxPatchOperations = 10
 
@@ -127,7 +126,7 @@ func Insert(id string, content []byte) Change {
 	return Change{Kind: ChangeInsert, ID: id, Content: content}
 }
 
-// Upsert returns a change that creates a document or replaces it whole.
+// Upsert returns a change that creates or replaces a document.
 func Upsert(id string, content []byte) Change {
 	return Change{Kind: ChangeUpsert, ID: id, Content: content}
 }
@@ -185,6 +184,7 @@ func Increment(path string, by int64) PatchOperation { return PatchOperation{Pat
 func (e Effects) SetVersion(document, path string, value int64) Effects {
 	e.twoVersions = e.twoVersions || e.Version != nil && e.Version.Document != document
 	e.Version = &Version{Document: document, Path: path, Value: value}
+
 	e.Changes = slices.Clone(e.Changes)
 	for i, c := range e.Changes {
 		if c.ID == document && c.Kind == ChangePatch {
@@ -194,14 +194,14 @@ func (e Effects) SetVersion(document, path string, value int64) Effects {
 	return e
 }
 
-// A Document is one document that a handler wants created for its message.
+// A Document is created once per message, with an ID derived from the message key.
 type Document struct {
 	// Name distinguishes a message's documents. The first has none; each other needs a unique UTF-8
 	// name, such as "line-1".
 	Name string
 	// Type is the kind of document, such as "order". Content is stored under this member name.
 	Type string
-	// Content is one JSON object. Nothing in it can override what the store itself writes.
+	// Content is one JSON object. It cannot override the store's own members.
 	Content []byte
 	// TTL expires the document, in whole seconds. When the first document expires, the key is no
 	// longer deduplicated, unless a separate inbox record exists.

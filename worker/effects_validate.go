@@ -68,7 +68,7 @@ func checkChanges(e Effects) error {
 	return nil
 }
 
-// checkChange returns the rest of a sentence that begins with the change.
+// checkChange returns an error that completes the sentence "a change that ...".
 func checkChange(c Change, withoutRecord bool) error {
 	if err := checkChangeID(c.ID); err != nil {
 		return err
@@ -133,7 +133,7 @@ func checkPatch(c Change, withoutRecord bool) error {
 	return checkCondition(c)
 }
 
-// storeMembers are the members of a document that only the store and the service write.
+// storeMembers are the document members reserved for the store and Cosmos DB.
 var storeMembers = [...]string{"id", "request", "exactNumbers", "_etag", "_rid", "_self", "_ts", "_attachments"}
 
 func checkPatchOperation(o PatchOperation, withoutRecord bool) error {
@@ -167,8 +167,8 @@ func checkPatchOperation(o PatchOperation, withoutRecord bool) error {
 	return nil
 }
 
-// inArray reports whether a path may name an element of an array: then a repetition inserts,
-// appends or removes another one.
+// inArray reports whether a path may address an array element. Such an operation is not idempotent:
+// repeating it would insert or remove another element.
 func inArray(path string) bool {
 	last := path[strings.LastIndexByte(path, '/')+1:]
 	return last == "-" || last != "" && strings.Trim(last, "0123456789") == ""
@@ -264,7 +264,7 @@ func CheckDocuments(documents []Document) error {
 			return fmt.Errorf("a first document with the name %+q. Leave its Name empty", clip(d.Name, maxReason))
 		case i > 0 && d.Name == "":
 			return fmt.Errorf("document %d without a name. Every document after the first needs one", i+1)
-		case !utf8.ValidString(d.Name): // what is written is another name, by which the document is never found
+		case !utf8.ValidString(d.Name): // it would be stored under an altered name and never found
 			return fmt.Errorf("a document with the name %+q, which is not valid UTF-8", clip(d.Name, maxReason))
 		case names[d.Name]:
 			return fmt.Errorf("two documents with the name %+q. Names must be unique within a message",
@@ -284,8 +284,7 @@ func CheckDocuments(documents []Document) error {
 	return nil
 }
 
-// looksLikeObject reports whether a content looks like one JSON object, from its first and last
-// characters.
+// looksLikeObject checks only that content is enclosed in braces. The store parses it in full.
 func looksLikeObject(content []byte) bool {
 	c := bytes.Trim(content, " \t\r\n")
 	return len(c) >= 2 && c[0] == '{' && c[len(c)-1] == '}'

@@ -14,8 +14,8 @@ type EventKind string
 const (
 	// EventReceived: a message was received. Lag is set.
 	EventReceived EventKind = "received"
-	// EventCreated, EventOwn and EventDuplicate: the documents of the message are known to be
-	// committed.
+	// EventCreated, EventOwn and EventDuplicate: the message is committed. See [Created], [Own] and
+	// [Duplicate].
 	EventCreated   EventKind = "created"
 	EventOwn       EventKind = "own_write"
 	EventDuplicate EventKind = "duplicate"
@@ -131,7 +131,7 @@ type Event struct {
 
 	// Duration is the processing time, including waits, or the length of an incident.
 	Duration time.Duration
-	// Lag is the time from enqueueing to receipt, by two clocks.
+	// Lag is the time from enqueueing to receipt. It is subject to clock skew with the broker.
 	Lag time.Duration
 	// Calls and Charge are the requests sent to the store and their request units.
 	Calls  int
@@ -140,7 +140,7 @@ type Event struct {
 	Messages int
 	// Overdue counts retries that were due more than five minutes ago and have not started.
 	Overdue int
-	// Session is the id of a session.
+	// Session is the session ID.
 	Session string
 	// InFlight is the number of messages in flight, including this one.
 	InFlight int

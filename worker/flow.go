@@ -5,9 +5,12 @@ import (
 	"sync/atomic"
 )
 
-// credits is the flow control of a receive loop. A message or session holds a credit from its
-// arrival until it finishes or starts to wait. A retry never takes the credit back, because the
-// loop has already offered it to the broker. It is safe for concurrent use.
+// credits is the flow control of a receive loop. Credits limit how many messages are received,
+// while [slots] limit how many run.
+//
+// A message or session holds a credit from its arrival until it finishes or starts to wait. A retry
+// never takes the credit back, because the loop has already offered it to the broker. It is safe
+// for concurrent use.
 type credits struct {
 	used atomic.Int64
 	// wake holds one token after a change.
@@ -20,7 +23,8 @@ func (c *credits) inUse() int { return int(c.used.Load()) }
 
 func (c *credits) take() { c.used.Add(1) }
 
-// takeIf takes a credit if room reports one, and wakes the next waiter if there are more.
+// takeIf takes a credit if room returns a positive number. If more are free it wakes the next
+// waiter, because wake holds only one token.
 func (c *credits) takeIf(room func(used int) int) bool {
 	for {
 		used := c.used.Load()
@@ -43,6 +47,7 @@ func (c *credits) free() {
 	c.nudge()
 }
 
+// nudge makes a waiting loop check for free credits again.
 func (c *credits) nudge() {
 	select {
 	case c.wake <- struct{}{}:
@@ -58,8 +63,9 @@ func (w *Worker) freeCredits(used int) int {
 	return w.breaker.Room(used)
 }
 
-// makeRoom lets a process that has not committed anything yet receive one more message. It is
-// called for deliveries that say nothing about the store.
+// makeRoom is called when a delivery ends or waits without having called the store. A new process
+// receives one message at a time until its first commit. Such a delivery cannot provide that
+// commit, so one more message is let in.
 func (w *Worker) makeRoom(d *delivery) {
 	if !d.madeRoom {
 		d.madeRoom = true
@@ -91,7 +97,8 @@ func (l *level) add(n int) {
 	}
 }
 
-// hungChanged reports that hung calls occupy every slot. No message is in flight to reveal it.
+// hungChanged reports in health whether hung calls occupy every slot. Their messages are already
+// settled, so the worker would otherwise look idle.
 func (w *Worker) hungChanged(all bool) {
 	if !all {
 		w.conditions.clear(partHung)
@@ -119,8 +126,10 @@ func (p *inFlight) enter(sequence int64) {
 func (p *inFlight) leave(sequence int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.all--
-	if p.deliveries[sequence]--; p.deliveries[sequence] <= 0 {
+	p.deliveries[sequence]--
+	if p.deliveries[sequence] <= 0 {
 		delete(p.deliveries, sequence)
 	}
 }
@@ -148,6 +157,7 @@ type signal struct {
 func (s *signal) changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.c == nil {
 		s.c = make(chan struct{})
 	}
@@ -157,6 +167,7 @@ func (s *signal) changed() <-chan struct{} {
 func (s *signal) send() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.c != nil {
 		close(s.c)
 		s.c = nil

@@ -60,8 +60,8 @@ func (g guarded) store(ctx context.Context, r *progress, s step) {
 	}
 
 	switch {
-	case !g.acquireSlot(ctx, g.d, r, priorityResumed):
-	case g.d.lock.covers(g.config.StoreTimeout + callGrace), g.renew(ctx, g.d), g.d.lock.covers(g.config.StoreTimeout):
+	case !g.acquireSlot(ctx, g.d, r, priorityResumed): // it has set the cause
+	case g.ensureLock(ctx):
 		s(ctx, r)
 	case ctx.Err() != nil:
 		r.stopped(ctx)
@@ -71,6 +71,13 @@ func (g guarded) store(ctx context.Context, r *progress, s step) {
 
 	on := g.breaker.Report(p, reportOf(r))
 	r.applyBlame(on)
+}
+
+// ensureLock reports whether the lock will outlast a store call, renewing it if necessary. If the
+// renewal fails, a lock that covers the call without its grace period is still enough.
+func (g guarded) ensureLock(ctx context.Context) bool {
+	timeout := g.config.StoreTimeout
+	return g.d.lock.covers(timeout+callGrace) || g.renew(ctx, g.d) || g.d.lock.covers(timeout)
 }
 
 // permit waits for the circuit breaker without a slot. If the message can safely be abandoned, it

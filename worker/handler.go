@@ -45,7 +45,7 @@ type RejectError struct {
 func (e *RejectError) Error() string { return e.Reason + ": " + errorText(e.Err) }
 func (e *RejectError) Unwrap() error { return e.Err }
 
-// Reject wraps an error so that the message is dead-lettered immediately. word is the reason code
+// Reject wraps an error so that the message is dead-lettered immediately. code is the reason code
 // that alerts and filters match, such as UnknownCustomer. Only its first 64 ASCII letters and
 // digits are kept, and it defaults to [reason.Rejected]. The error's text becomes the description,
 // so it should help an operator and must not contain the body. Reject returns nil if err is nil.
@@ -90,10 +90,10 @@ type RetryError struct {
 func (e *RetryError) Error() string { return errorText(e.Err) }
 func (e *RetryError) Unwrap() error { return e.Err }
 
-// RetryAfter wraps an error so that the message is tried again after d, in place. When d is longer
-// than a message is held, which is RetryConfig.HoldFor and with each delivery twice as long, it is
-// abandoned then. It does not count as a fault of the message, but deliveries that it costs do
-// count at the broker. RetryAfter of nil is nil.
+// RetryAfter wraps an error so that the message is retried after d. The retry does not count
+// towards [RetryConfig.Attempts]. A wait longer than [RetryConfig.HoldFor] allows is cut short by a
+// redelivery, unless [RetryConfig.Defer] hands it to the broker. Either uses up one of the
+// message's deliveries. RetryAfter returns nil if err is nil.
 func RetryAfter(d time.Duration, err error) error {
 	if err == nil {
 		return nil
@@ -101,11 +101,11 @@ func RetryAfter(d time.Duration, err error) error {
 	return &RetryError{After: d, Err: err}
 }
 
-// The causes with which the context of a handler ends.
+// When a handler's context ends, [context.Cause] reports why.
 var (
 	// ErrLockLost means that the message lock is lost. Another worker may have the message.
 	ErrLockLost = errors.New("worker: message lock lost")
-	// ErrStopping: the worker must stop now.
+	// ErrStopping means that the worker is shutting down and has stopped waiting for the handler.
 	ErrStopping = errors.New("worker: the worker is stopping")
 	// ErrHandlerTimeout means that the handler exceeded its timeout.
 	ErrHandlerTimeout = errors.New("worker: handler timed out")

@@ -17,11 +17,11 @@ import (
 
 // The parts of a worker that can be not ready.
 const (
-	partStore        = "store"         // the store has not said that it can be used, or cannot be used
-	partBroker       = "broker"        // the broker has not been reached, or cannot be used
-	partNotReceiving = "not_receiving" // messages wait in the queue and none arrives
-	partHandler      = "handler"       // what the handler calls seems to be away
-	partHung         = "hung"          // no slot is left, for calls that do not return
+	partStore        = "store"         // the store is unavailable or not yet probed
+	partBroker       = "broker"        // the broker is unavailable or not yet reached
+	partNotReceiving = "not_receiving" // the queue has messages but none arrives
+	partHandler      = "handler"       // a downstream outage is reported or suspected
+	partHung         = "hung"          // hung calls occupy every slot
 	partWaiting      = "waiting"       // too many messages wait under a lock
 	partStopping     = "stopping"      // the worker is draining
 )
@@ -34,18 +34,18 @@ type Health struct {
 	Started bool `json:"started"`
 	// Problems lists the parts that are not ready, with cause and fix.
 	Problems []Problem `json:"problems,omitempty"`
-	// Breaker is the state of the breaker before the store: starting, closed, open, trial or ramp.
+	// Breaker is the state of the store's circuit breaker: starting, closed, open, trial or ramp.
 	Breaker string `json:"breaker"`
 	// InFlight is the number of messages in flight, and Held how many of them wait for the store.
 	InFlight int `json:"inFlight"`
 	Held     int `json:"held"`
 	// Waiting is the number of [Worker.Retries].
 	Waiting int `json:"waiting"`
-	// LastMessage is when a message was last received; zero when none was.
+	// LastMessage is when a message was last received, or zero if none was.
 	LastMessage time.Time `json:"lastMessage,omitzero"`
 }
 
-// A Problem is one part that is not ready.
+// A Problem describes a part of the worker that is not ready.
 type Problem struct {
 	Part   string    `json:"part"`
 	Detail string    `json:"detail"`
@@ -59,7 +59,7 @@ type conditions struct {
 
 	mu       sync.Mutex
 	problems map[string]Problem
-	reported map[string]bool // parts whose incident has had its event
+	reported map[string]bool // parts whose EventNotReady has been emitted
 }
 
 // newConditions starts with the store and broker not ready. Neither is an incident until it fails.
@@ -83,6 +83,7 @@ func (c *conditions) set(part, detail string) {
 	fresh := !c.reported[part]
 	c.reported[part] = true
 	c.mu.Unlock()
+
 	if fresh && part != partStopping {
 		c.observe(Event{Kind: EventNotReady, Reason: part, Detail: detail})
 	}
@@ -119,10 +120,11 @@ func (c *conditions) clear(part string) {
 	c.observe(e)
 }
 
-// list returns the problems in the order of their parts.
+// list returns the problems, sorted by part.
 func (c *conditions) list() []Problem {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	list := make([]Problem, 0, len(c.problems))
 	for _, p := range c.problems {
 		list = append(list, p)
@@ -135,10 +137,17 @@ func (c *conditions) list() []Problem {
 func (w *Worker) Health() Health {
 	problems := w.conditions.list()
 	state, _ := w.breaker.Watch()
-	h := Health{Ready: len(problems) == 0, Problems: problems, Breaker: state.String(),
-		InFlight: w.inFlight.count(), Held: w.breaker.Waiting()}
-	h.Started = w.conditions.started.Load()
-	h.Waiting, _ = w.waiting.Count()
+	waiting, _ := w.waiting.Count()
+
+	h := Health{
+		Ready:    len(problems) == 0,
+		Started:  w.conditions.started.Load(),
+		Problems: problems,
+		Breaker:  state.String(),
+		InFlight: w.inFlight.count(),
+		Held:     w.breaker.Waiting(),
+		Waiting:  waiting,
+	}
 	if last := w.last.Load(); last != nil {
 		h.LastMessage = *last
 	}
@@ -171,7 +180,7 @@ func writeHealth(rw http.ResponseWriter, status int, h Health) {
 	rw.Header().Set("Content-Type", "application/json")
 	rw.Header().Set("Cache-Control", "no-store")
 	rw.WriteHeader(status)
-	_ = json.NewEncoder(rw).Encode(h) // the prober has gone away, and there is nobody to tell
+	_ = json.NewEncoder(rw).Encode(h) // fails only if the client has disconnected
 }
 
 // handleNotice translates a receiver notice into events and health state.
@@ -196,15 +205,13 @@ func (w *Worker) handleNotice(n receiver.Notice) {
 	case receiver.Replaced:
 		w.observe(Event{Kind: EventReceiverReplaced, Reason: n.Reason, Err: brokerfault.Readable(n.Err)})
 	case receiver.Panicked:
-		w.observe(
-			Event{
-				Kind:   EventReceivePanicked,
-				Reason: n.Reason,
-				Detail: n.Detail,
-				Err:    brokerfault.Readable(n.Err),
-				Stack:  supervise.Stack(n.Err),
-			},
-		)
+		w.observe(Event{
+			Kind:   EventReceivePanicked,
+			Reason: n.Reason,
+			Detail: n.Detail,
+			Err:    brokerfault.Readable(n.Err),
+			Stack:  supervise.Stack(n.Err),
+		})
 	case receiver.Unreadable:
 		w.observe(Event{Kind: EventReceiveUnreadable, Detail: n.Detail})
 	case receiver.LowBandwidth:

@@ -11,8 +11,8 @@ import (
 // committed comes from [Judge].
 type Judgement int
 
-// The judgements. Created, Own, Redelivered and Duplicate mean that the documents of the message
-// are known to be committed.
+// The judgements. Created, Own, Redelivered, Duplicate and Stale mean that the message is known to
+// be committed.
 const (
 	// Created: this call created every document.
 	Created Judgement = iota + 1
@@ -30,12 +30,11 @@ const (
 	OtherKey
 	// Blocked: one of the message's documents exists although its inbox record does not.
 	Blocked
-	// Incomplete: the stored order is equal, but some of its documents are missing.
+	// Incomplete: equal content was committed, but some of its documents are missing.
 	Incomplete
 	// UnknownRecord: this release cannot read the stored record.
 	UnknownRecord
-	// Stale: an equal or newer version is stored, and nothing but the record of this message was
-	// committed.
+	// Stale: an equal or newer version is stored, so only the inbox record was committed.
 	Stale
 	// InProgress: another attempt has claimed the key, and nothing is committed yet.
 	InProgress
@@ -43,6 +42,7 @@ const (
 	ClaimExpired
 )
 
+// String returns the name used in logs and spans.
 func (j Judgement) String() string {
 	names := [...]string{
 		"not judged",
@@ -66,7 +66,7 @@ func (j Judgement) String() string {
 	return names[j]
 }
 
-// Committed reports whether the judgement proves that the documents of the message are committed.
+// Committed reports whether the judgement proves that the message is committed.
 func (j Judgement) Committed() bool {
 	return j == Created || j == Own || j == Redelivered || j == Duplicate || j == Stale
 }
@@ -89,16 +89,16 @@ func Judge(c Commit, o Outcome, rehash Rehash) Judgement {
 	return JudgeRecord(c, *o.Existing, rehash)
 }
 
-// JudgeRecord judges a message against the document that is stored under its id.
+// JudgeRecord compares a message with the record stored under its document ID.
 func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 	if r.Key != "" && r.Key != c.Key.String() {
 		return OtherKey
 	}
 	if r.Unknown != "" {
-		return UnknownRecord // a newer version may mean something else by every other member
+		return UnknownRecord // a newer format may give every other member a new meaning
 	}
 	if r.Claim != nil && !r.Claim.Over {
-		return InProgress // whatever its content: it may be released yet
+		return InProgress // even with different content, because the claim may still be released
 	}
 
 	if r.Fingerprint == nil || r.Key == "" {
@@ -112,7 +112,7 @@ func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 		case errors.Is(err, fingerprint.ErrUnknownParameters):
 			return HashMissing
 		case err != nil:
-			// The stored message had the parts that its parameters selects, and this one has not.
+			// This message lacks the parts that the stored hash covers, so its content differs.
 			return Conflict
 		case arrived.Hash != r.Fingerprint.Hash:
 			return Conflict
@@ -129,7 +129,7 @@ func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 	}
 
 	switch {
-	case own && r.Stale: // whose answer was lost: nothing is sent for it
+	case own && r.Stale: // the response was lost; Own would wrongly imply that effects were applied
 		return Stale
 	case own:
 		return Own
@@ -140,13 +140,14 @@ func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 	return Duplicate
 }
 
-// sameMessage reports whether a record was committed for the message of c itself. Sequence numbers
-// are unique within a queue only, so the time counts too; stores keep it to the second at least.
+// sameMessage reports whether r was committed by a delivery of this very message. Sequence numbers
+// are unique only within a queue, so it also compares the enqueue time, in seconds because a store
+// may keep no more.
 func sameMessage(c Commit, r Record) bool {
 	return c.SequenceNumber != 0 && r.SequenceNumber == c.SequenceNumber && c.EnqueuedAt.Unix() == r.EnqueuedAt.Unix()
 }
 
-// reasonOf is the reason code of a judgement against the message.
+// reasonOf returns the reason code for a judgement that is not a commit.
 func reasonOf(j Judgement) string {
 	switch j {
 	case InProgress:

@@ -115,8 +115,9 @@ func (p *Pipeline) admitVerified(ctx context.Context, m *azservicebus.ReceivedMe
 	return r
 }
 
-// findRecord returns the inbox record of an admitted message. If the record is stored under replaced
-// settings, it points r there, so the message is judged, claimed and relayed where it began.
+// findRecord returns the inbox record of an admitted message. If the record is stored under
+// replaced settings, it points r there, so the message is judged, claimed and relayed where it
+// began.
 func (p *Pipeline) findRecord(ctx context.Context, r *progress) (Record, error) {
 	for _, l := range r.earlier {
 		if l.err != nil {
@@ -149,7 +150,7 @@ func (p *Pipeline) findRecord(ctx context.Context, r *progress) (Record, error) 
 	return p.find(ctx, r.Commit.Partition, r.Commit.DocumentID)
 }
 
-// rejectForeign decides against a message that equals one committed by another program.
+// rejectForeign makes a conflict of a message whose key another program has committed.
 func (r *progress) rejectForeign() {
 	r.Judgement = OtherKey
 	r.decide(CauseConflict, reasonOf(OtherKey), fmt.Sprintf(

@@ -13,7 +13,7 @@ import (
 // fast and must not block. A panic is logged once and otherwise ignored.
 type Observer interface{ Observe(Event) }
 
-// ObserverFunc lets a function be an [Observer].
+// ObserverFunc adapts a function to [Observer].
 type ObserverFunc func(Event)
 
 // Observe calls f.

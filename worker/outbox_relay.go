@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// overduePageSize and overdueTimeout bound one call of [Outbox.Overdue], which may have to visit
-	// every partition of the store.
+	// overduePageSize and overdueTimeout bound one call of [Outbox.Overdue], which may have to
+	// visit every partition of the store.
 	overduePageSize = 500
 	overdueTimeout  = 2 * time.Minute
 )
@@ -33,7 +33,13 @@ type outboxRelay struct {
 
 // relay runs the worker's relay until ctx ends.
 func (w *Worker) relay(ctx context.Context) {
-	outboxRelay{pipeline: w.pipeline, concurrency: w.config.Concurrency, observe: w.observe, oldest: &w.unsent}.run(ctx)
+	relay := outboxRelay{
+		pipeline:    w.pipeline,
+		concurrency: w.config.Concurrency,
+		observe:     w.observe,
+		oldest:      &w.unsent,
+	}
+	relay.run(ctx)
 }
 
 // run sweeps until ctx ends. The interval is jittered to keep replicas apart.
@@ -99,6 +105,8 @@ func (r outboxRelay) scan(ctx context.Context) iter.Seq2[Unsent, error] {
 			return !found
 		}
 
+		// Overdue need not set Idle. The first round finds the outboxes to send, and the second
+		// finds the rest, which count towards the backlog.
 		for _, idle := range []time.Duration{r.pipeline.messages.SweepAfter, 0} {
 			for more := true; more; {
 				page, err := r.overdue(ctx, idle, unseen)

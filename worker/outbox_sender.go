@@ -46,6 +46,7 @@ func (s *sdkSender) Send(ctx context.Context, to string, messages []*azservicebu
 	if err != nil {
 		return err
 	}
+
 	if err := c.send(ctx, to, messages); err != nil {
 		if needsReconnect(err) {
 			s.drop(c)
@@ -98,9 +99,11 @@ func (s *sdkSender) connection() (*senderConnection, error) {
 func (s *sdkSender) drop(c *senderConnection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.current != c {
 		return
 	}
+
 	s.current = nil
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), senderCloseTimeout)
@@ -116,9 +119,11 @@ const senderCloseTimeout = 5 * time.Second
 func (s *sdkSender) Close(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.current == nil {
 		return nil
 	}
+
 	c := s.current
 	s.current = nil
 	return c.client.Close(ctx)
@@ -127,9 +132,11 @@ func (s *sdkSender) Close(ctx context.Context) error {
 func (c *senderConnection) to(name string) (*azservicebus.Sender, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if s := c.byName[name]; s != nil {
 		return s, nil
 	}
+
 	s, err := c.client.NewSender(name, nil)
 	if err == nil {
 		c.byName[name] = s
@@ -143,10 +150,12 @@ func (c *senderConnection) to(name string) (*azservicebus.Sender, error) {
 func (c *senderConnection) dropLink(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	s := c.byName[name]
 	if s == nil {
 		return
 	}
+
 	delete(c.byName, name)
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), senderCloseTimeout)
@@ -202,7 +211,8 @@ func (c *senderConnection) send(ctx context.Context, to string, messages []*azse
 		case n > 1:
 			limit = 1 // send individually to find the rejected one
 		default:
-			rejected.left, rejected.err = append(rejected.left, next), err
+			rejected.left = append(rejected.left, next)
+			rejected.err = err
 			next++
 		}
 	}

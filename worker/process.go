@@ -82,7 +82,8 @@ func (w *Worker) finish(ctx context.Context, v verdict) settlement {
 
 // processLocked runs a message and sends its outbox while renewing its lock.
 func (w *Worker) processLocked(ctx context.Context, d *delivery) (*progress, action) {
-	// A message may arrive with little or none of its lock left by our clock, so ask the broker.
+	// By the local clock a lock may arrive nearly or fully expired. A renewal shows whether it is
+	// still valid.
 	if !d.lock.fresh() && !w.renew(ctx, d) && d.lock.left() == 0 {
 		w.queueForSettlement(d)
 		return &progress{Result: Result{Cause: CauseLockLost, Err: ErrLockLost}}, leave
@@ -115,9 +116,10 @@ func (w *Worker) processLocked(ctx context.Context, d *delivery) (*progress, act
 	return r, a
 }
 
-// queueForSettlement trades the credit of d for a place among the settlements. They overlap with
-// the next messages but must not pile up. A session bounds its own, and at shutdown parked messages
-// are all returned together.
+// queueForSettlement waits for a settlement token and then releases the credit of d. The next
+// message is thus received while this one is settled, but settlements cannot pile up behind a slow
+// broker. Sessions have a separate limit, and at shutdown all parked messages are abandoned
+// concurrently.
 func (w *Worker) queueForSettlement(d *delivery) {
 	if d.session != nil || d.parked && w.stopping() {
 		return

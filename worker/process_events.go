@@ -45,7 +45,7 @@ func (w *Worker) event(k EventKind, d *delivery, r *progress) Event {
 	}
 }
 
-// committedEvents are the events of the judgements that a message is committed.
+// committedEvents maps each committed judgement to its event kind.
 var committedEvents = map[Judgement]EventKind{
 	Created:     EventCreated,
 	Own:         EventOwn,
@@ -63,7 +63,8 @@ func (w *Worker) emitJudgement(d *delivery, r *progress) {
 	case r.Cause == CauseIgnored:
 		e.Kind = EventIgnored
 	case r.Judgement == Conflict:
-		e.Kind, e.Run = EventConflict, w.conflicts.count(r.Commit.DocumentID, time.Now())
+		e.Kind = EventConflict
+		e.Run = w.conflicts.count(r.Commit.DocumentID, time.Now())
 	case r.Cause == CauseLockLost:
 		e.Kind = EventLockLost
 	default:
@@ -71,12 +72,15 @@ func (w *Worker) emitJudgement(d *delivery, r *progress) {
 	}
 
 	w.observe(e)
+
 	e.Detail = ""
 	switch {
 	case r.Unsent:
-		e.Kind, e.Err = EventUnsent, r.unsentErr
+		e.Kind = EventUnsent
+		e.Err = r.unsentErr
 	case r.sent != nil:
-		e.Kind, e.Messages = EventSent, len(r.sent.Messages)
+		e.Kind = EventSent
+		e.Messages = len(r.sent.Messages)
 	default:
 		return
 	}
@@ -87,7 +91,7 @@ func (w *Worker) emitJudgement(d *delivery, r *progress) {
 // emitSettlement reports how the delivery ended.
 func (w *Worker) emitSettlement(d *delivery, r *progress, a action, s settlement) {
 	switch {
-	case a == leave && r.Cause == CauseLockLost:
+	case a == leave && r.Cause == CauseLockLost: // emitJudgement has reported it
 	case a == leave && r.ended() && d.lock.left() == 0, s == settleLockLost:
 		w.observe(w.event(EventLockLost, d, r))
 	case a == leave:
@@ -105,6 +109,7 @@ func (w *Worker) emitSettlement(d *delivery, r *progress, a action, s settlement
 	}
 
 	e := w.event(EventFinished, d, r)
-	e.Duration, e.InFlight = time.Since(d.received), w.inFlight.count()
+	e.Duration = time.Since(d.received)
+	e.InFlight = w.inFlight.count()
 	w.observe(e)
 }

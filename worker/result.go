@@ -21,14 +21,13 @@ type Result struct {
 	Reason string
 	// Detail explains the result and the fix to an operator. It never contains the body.
 	Detail string
-	// ArrivedHash is the hash of the message by the parameters of the stored record, when there is
-	// one.
+	// ArrivedHash is the message's hash, computed with the stored record's parameters, if any.
 	ArrivedHash string
-	// Differences are the paths at which a conflict differs, without values, bounded in number.
+	// Differences lists up to 20 paths at which conflicting contents differ, without values.
 	Differences []fingerprint.Difference
 	// HandlerRuns counts the handler calls, including reruns after a conflict.
 	HandlerRuns int
-	// RetryAfter is the wait that the handler or the store asked for.
+	// RetryAfter is the delay that the handler or the store requested.
 	RetryAfter time.Duration
 	// Unsent is true if the message is committed and the relay still has to send its messages.
 	Unsent bool
@@ -39,9 +38,8 @@ type Result struct {
 	Charge float64
 }
 
-// Committed reports whether the documents of the message are known to be committed.
+// Committed reports whether the message is known to be committed.
 func (r Result) Committed() bool { return r.Cause == CauseCommitted }
 
-// ended reports whether the message has had its effects, so that nothing is lost when it is not
-// settled.
+// ended reports whether the message is committed or ignored, so a failed settlement loses nothing.
 func (r Result) ended() bool { return r.Committed() || r.Cause == CauseIgnored }

@@ -43,8 +43,9 @@ func (w *Worker) plan(d *delivery, r *progress, try int) (action, time.Duration)
 		wait = long
 	}
 
-	// A new process tries the store with the head of the queue. Staying locked a little longer
-	// lets another message pay for the next restart.
+	// A new process tests the store with the message at the head of the queue, so a restart loop
+	// would use up that message's deliveries. Leaving it locked makes the next process take
+	// another.
 	if a == abandon && f.stopping && w.lowOnDeliveries(f.deliveries) && (f.cause == CauseUnavailable || f.cause == CauseStopped) {
 		a = leave
 	}
@@ -59,7 +60,7 @@ func (w *Worker) lowOnDeliveries(deliveries uint32) bool {
 }
 
 // probeRest returns how long a message stays deferred before it may spend the given delivery on a
-// probe. Otherwise the only waiting message would probe after every restart, and pay for each.
+// probe. Otherwise the only waiting message would lose a delivery with every restart.
 func (w *Worker) probeRest(delivery uint32) time.Duration {
 	spent := max(delivery, 1) - 1
 	if !w.lowOnDeliveries(spent) {
@@ -123,7 +124,8 @@ func (w *Worker) deferral(d *delivery, r *progress, f facts, a action, wait time
 	c := w.config.Retry
 	share := c.delayFor(f.deliveries, f.maxDeliveries)
 	life := maxHold
-	// Without a time to live, the SDK sets ExpiresAt to the enqueue time.
+	// A deferred message must be due before it expires. Check TimeToLive too, because without one
+	// the SDK sets ExpiresAt to the enqueue time.
 	if m := d.message; m.ExpiresAt != nil && m.TimeToLive != nil && *m.TimeToLive > 0 {
 		life = min(life, time.Until(*m.ExpiresAt)-expiryMargin)
 	}
@@ -132,20 +134,21 @@ func (w *Worker) deferral(d *delivery, r *progress, f facts, a action, wait time
 	case a != retry && a != delay && a != abandon:
 		return 0
 	case f.cause == CauseHandlerOutage && a == retry && d.probe:
-		return 0
+		return 0 // a probe keeps its lock, so that probing spends no deliveries
 	case f.cause == CauseHandlerOutage && d.note.Dependency != "":
 		wait = life // until a probe succeeds
 	case f.cause == CauseHandlerOutage:
 		wait = min(c.holdFor(f.deliveries), life, waitlist.Patience-time.Since(d.note.FirstFailure))
 	case a == abandon:
-		// Back at the head of the queue, the same message would pay for every restart.
+		// At shutdown, defer instead of abandoning. Back at the head of the queue, the same message
+		// would lose a delivery with every restart.
 		if !f.stopping || wait < share && f.deliveries == 1 {
 			return 0
 		}
 	case f.cause == CauseRetryLater && r.RetryAfter >= share:
 		wait = min(r.RetryAfter, maxHold)
 	case a == retry && (!w.crowded() || f.cause == CauseStateMoved && f.triesLeft):
-		return 0
+		return 0 // a short wait under the lock spends no delivery
 	case int(f.deliveries)+2 == f.maxDeliveries:
 		// The next delivery cannot be deferred, so take its wait now.
 		wait = share + c.delayFor(f.deliveries+1, f.maxDeliveries)

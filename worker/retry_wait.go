@@ -43,11 +43,13 @@ func (w *Worker) unpark(d *delivery) {
 	}
 }
 
+// crowded reports whether so many messages are parked that the worker should avoid parking more.
 func (w *Worker) crowded() bool {
 	limit := min(crowdedPerSlot*w.config.Concurrency, (w.config.Retry.MaxLocked+1)/2)
 	return w.parked.messages.Load() >= int64(limit) || w.parked.bytes.Load() >= crowdedBytes
 }
 
+// parkedFull reports whether so many messages are parked that receiving must pause.
 func (w *Worker) parkedFull() bool {
 	return w.parked.messages.Load() >= int64(w.config.Retry.MaxLocked) || w.parked.bytes.Load() >= maxParkedBytes
 }

@@ -21,7 +21,7 @@ const (
 	IgnoreUnknown
 )
 
-// A Router hands each message to the handler of its type. Make one with [Route].
+// A Router dispatches each message to the handler for its type. Create one with [Route].
 type Router struct {
 	by       TypeSource
 	handlers map[string]Handler

@@ -22,8 +22,8 @@ type routeChoice struct{ source, name string }
 // A route lists the choices for a message, outermost router first.
 type route []routeChoice
 
-// locate finds where the type name of m came from. A TypeSource is an opaque function, so its
-// source is the field that equals the type and whose change alters it.
+// locate determines which field of m the type name came from. A TypeSource is an opaque function,
+// so locate alters each field that equals the name and checks whether the result follows.
 func (r *Router) locate(m Message, name string) routeChoice {
 	if name == "" {
 		return routeChoice{}

@@ -23,7 +23,7 @@ const (
 	// completions. maxAheadBytes bounds a batch by the size of the previous message.
 	maxAhead      = 32
 	maxAheadBytes = 1 << 20
-	// maxWaitFactor bounds how much longer a long session waits for more messages than a new one.
+	// maxWaitFactor caps how the wait for further messages grows with the length of a session.
 	maxWaitFactor = 4
 	// aheadWindow is how long a receive call waits to fill its batch after the first message.
 	aheadWindow = 10 * time.Millisecond

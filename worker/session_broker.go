@@ -8,7 +8,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// A SessionBroker is a [Broker] of a queue that requires sessions. That of [NewBroker] is one.
+// A SessionBroker is a [Broker] that supports sessions. [NewBroker] returns one.
 type SessionBroker interface {
 	Broker
 	// OpenSessions returns an acceptor. Several may share a connection. It does no I/O.
@@ -31,28 +31,28 @@ type SessionAcceptor interface {
 // A SessionReceiver is a [Receiver] that has locked a session.
 type SessionReceiver interface {
 	Receiver
-	// LockedUntil is when the lock of the session ends, by the broker's clock.
+	// LockedUntil returns the expiry of the session lock, by the broker's clock.
 	LockedUntil() time.Time
 	SessionID() string
-	// State returns the state of the session, empty when there is none, and SetState replaces it.
+	// State returns the session state, which is empty if unset. SetState replaces it.
 	State(ctx context.Context) ([]byte, error)
 	SetState(ctx context.Context, state []byte) error
 }
 
 var _ SessionBroker = (*sdkBroker)(nil)
 
-// A sessionClient is a client that several acceptors share: a connection for each session costs
-// both sides half of their rate. Once one of them has given it up it takes no new acceptors, and it
-// is closed when the last one has.
+// A sessionClient is a reference-counted client shared by several acceptors, because a connection
+// per session halves throughput. Once any acceptor retires it, new acceptors get a new client.
 type sessionClient struct {
 	*azservicebus.Client
-	users int // guarded by the mutex of the broker
+	users int // guarded by sdkBroker.mu
 }
 
 // OpenSessions implements [SessionBroker].
 func (b *sdkBroker) OpenSessions(context.Context) (SessionAcceptor, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.shared == nil {
 		client, err := b.newClient()
 		if err != nil {
@@ -60,6 +60,7 @@ func (b *sdkBroker) OpenSessions(context.Context) (SessionAcceptor, error) {
 		}
 		b.shared = &sessionClient{Client: client}
 	}
+
 	b.shared.users++
 	return &sdkAcceptor{broker: b, client: b.shared}, nil
 }
@@ -80,6 +81,7 @@ func (a *sdkAcceptor) PeekDeadLetters(
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.Close(ctx)) }()
+
 	return r.PeekMessages(ctx, n, o)
 }
 
@@ -110,13 +112,14 @@ func (a *sdkAcceptor) Close(ctx context.Context) error {
 	a.client.users--
 	left := a.client.users
 	b.mu.Unlock()
+
 	if left > 0 {
 		return nil
 	}
 	return a.client.Close(ctx)
 }
 
-// sdkSession renews the lock of its session in place of that of a message.
+// sdkSession adapts the SDK's session receiver, so that RenewMessageLock renews the session lock.
 type sdkSession struct{ *azservicebus.SessionReceiver }
 
 func (s sdkSession) RenewMessageLock(
@@ -127,6 +130,7 @@ func (s sdkSession) RenewMessageLock(
 	if err := s.RenewSessionLock(ctx, nil); err != nil {
 		return err
 	}
+
 	until := s.LockedUntil()
 	m.LockedUntil = &until
 	return nil
@@ -138,7 +142,7 @@ func (s sdkSession) SetState(ctx context.Context, state []byte) error {
 	return s.SetSessionState(ctx, state, nil)
 }
 
-// isAcceptTimeout reports whether the broker had no session to give.
+// isAcceptTimeout reports whether Accept failed only because no session was available.
 func isAcceptTimeout(err error) bool {
 	e, ok := errors.AsType[*azservicebus.Error](err)
 	return ok && e.Code == azservicebus.CodeTimeout

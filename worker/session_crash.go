@@ -25,13 +25,15 @@ func (m *sessionMark) countCrashes(ctx context.Context, sequence int64, r *progr
 
 	crashes, weight := 0, int64(1)
 	if m.state.Sequence == sequence && m.state.Crashes > 0 {
-		crashes, weight = m.state.Crashes, exclusive
+		crashes = m.state.Crashes
+		weight = exclusive
 	}
 	if crashes >= m.w.config.SessionMaxCrashes {
 		r.Cause = CauseRejected
 		r.Reason = reason.HandlerPanic
 		r.Detail = fmt.Sprintf("The process died %d times while handling this message, the last time with no other "+
-			"message running. Look for a fatal error or an out-of-memory kill, and fix the handler before reprocessing.",
+			"message running. Look for a fatal error or an out-of-memory kill, and fix the handler before "+
+			"reprocessing.",
 			crashes)
 		return
 	}

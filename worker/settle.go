@@ -26,14 +26,14 @@ const (
 )
 
 const (
-	// firstSettleTimeout bounds the first try on a connection that must be set up: cutting that
-	// short does harm.
+	// firstSettleTimeout limits an attempt that has to connect first. It is generous, because
+	// cancelling would restart the connection setup.
 	firstSettleTimeout = 15 * time.Second
 	// maxSettleTries limits the attempts by lock token, so a permanent rejection cannot loop. A
 	// completion is retried until the lock expires, so a briefly busy broker does not cause a
 	// committed message to be redelivered.
 	maxSettleTries = 5
-	// forcedSettleTimeout bounds all tries together once the worker must stop now.
+	// forcedSettleTimeout limits all attempts together after a forced stop.
 	forcedSettleTimeout = 2 * time.Second
 )
 
@@ -42,16 +42,19 @@ const (
 // lock token on the current link: the lock outlives the link, but the client cannot settle the
 // original object again. It is limited by the lock and continues during a drain.
 func (w *Worker) settle(ctx context.Context, d *delivery, a action, note deadLetterNote) settlement {
-	ctx = context.WithoutCancel(ctx) // detached from every stop of the worker
+	ctx = context.WithoutCancel(ctx) // shutdown must not interrupt a settlement
 	if d.session != nil {
 		return w.settleInSession(ctx, d, a, note)
 	}
 
-	until, ambiguous := time.Now().Add(w.settleTime(d)), false
+	until := time.Now().Add(w.settleTime(d))
+	ambiguous := false
 	if d.link != nil && w.receiver.Uses(d.link) {
 		l := d.link
 		d.link = nil // once per object: a second call would return nil without doing anything
-		switch fault := receiver.FaultOf(w.settleOnce(ctx, l, d.message, a, note, min(time.Until(until), receiver.AttemptTimeout))); fault {
+
+		err := w.settleOnce(ctx, l, d.message, a, note, min(time.Until(until), receiver.AttemptTimeout))
+		switch fault := receiver.FaultOf(err); fault {
 		case brokerfault.None:
 			return settleDone
 		case brokerfault.LockLost:
@@ -70,11 +73,13 @@ func (w *Worker) settle(ctx context.Context, d *delivery, a action, note deadLet
 	return w.settleByToken(ctx, d, a, note, ambiguous)
 }
 
-// settleByToken is the second phase. doubt is true if the first may have taken effect.
+// settleByToken is the second phase. ambiguous is true if the first may have taken effect. A lost
+// lock then proves nothing, because a settled message has no lock either.
 func (w *Worker) settleByToken(ctx context.Context, d *delivery, a action, note deadLetterNote, ambiguous bool) settlement {
+	pause := backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * time.Second}
+
 	for try := 0; a == complete || try < maxSettleTries; try++ {
-		if try > 0 &&
-			!backoff.Sleep(ctx, (backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * time.Second}).Wait(try)) {
+		if try > 0 && !backoff.Sleep(ctx, pause.Wait(try)) {
 			break
 		}
 
@@ -129,8 +134,8 @@ func maybeOversized(f brokerfault.Fault) bool {
 	return f == brokerfault.TooLarge || f == brokerfault.Quota || f == brokerfault.Unknown
 }
 
-// settleTime is how long a settlement may take: as long as the lock lasts, and less once the worker
-// must stop now.
+// settleTime returns the time limit for a settlement: the rest of the lock, or less after a forced
+// stop.
 func (w *Worker) settleTime(d *delivery) time.Duration {
 	left := d.lock.left()
 	if supervise.Closed(w.forceStop) {
@@ -139,7 +144,7 @@ func (w *Worker) settleTime(d *delivery) time.Duration {
 	return left
 }
 
-// settleOnce makes one call.
+// settleOnce makes the broker call for a, without retries.
 func (w *Worker) settleOnce(
 	ctx context.Context,
 	l *receiver.Link,
@@ -157,14 +162,17 @@ func (w *Worker) settleOnce(
 			return c.CompleteMessage(ctx, m, nil)
 		case deadLetter:
 			return c.DeadLetterMessage(ctx, m, &azservicebus.DeadLetterOptions{
-				Reason: &note.reason, ErrorDescription: &note.description, PropertiesToModify: note.properties,
+				Reason:             &note.reason,
+				ErrorDescription:   &note.description,
+				PropertiesToModify: note.properties,
 			})
 		case deferMessage:
 			deferring, ok := c.(DeferringReceiver)
 			if !ok {
 				return errCannotDefer
 			}
-			return deferring.DeferMessage(ctx, m, &azservicebus.DeferMessageOptions{PropertiesToModify: note.properties})
+			options := &azservicebus.DeferMessageOptions{PropertiesToModify: note.properties}
+			return deferring.DeferMessage(ctx, m, options)
 		default:
 			return c.AbandonMessage(ctx, m, &azservicebus.AbandonMessageOptions{PropertiesToModify: note.properties})
 		}

@@ -9,14 +9,15 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// Store commits the documents of messages. Package storetest holds the contract that every
-// implementation passes.
+// A Store commits effects together with their inbox records. Package storetest has the contract
+// tests that an implementation must pass.
 type Store interface {
 	// Commit applies c atomically. If the inbox record exists, it returns the record and no error:
 	// the caller decides whether the messages are equal. It retries ambiguous writes with the same
 	// attempt ID while ctx allows. Errors other than this package's count as an [UnavailableError].
 	// It is safe for concurrent use, also for one key across processes.
 	Commit(ctx context.Context, c Commit) (Outcome, error)
+
 	// Claim stores the record as in progress and returns Outcome.Claim. With c.Claim.ETag it
 	// replaces that version. Without one it creates the record, or replaces a released claim and
 	// continues its numbering. It recognises its own writes by c.Attempt, returns any other record,
@@ -25,14 +26,17 @@ type Store interface {
 	// Commit completes a claim only if it is still the stored one. Commit and Find treat a released
 	// claim as absent.
 	Claim(ctx context.Context, c Commit) (Outcome, error)
-	// Find returns the record of a document id in a partition, or ErrNotFound. An empty partition
-	// is the document id's own.
+
+	// Find returns the inbox record with a document ID, or [ErrNotFound]. An empty partition
+	// defaults to the document ID.
 	Find(ctx context.Context, partition, documentID string) (Record, error)
+
 	// Read returns a document by id, or ErrNotFound. It must reflect every completed commit,
 	// because a handler may reject or ignore a message on that basis.
 	Read(ctx context.Context, partition, id string) (State, error)
-	// Ready reports whether the store can be used at all: nil, or an [UnavailableError] or
-	// [MisconfiguredError]. It is called rarely, and by one goroutine at a time.
+
+	// Ready is a health probe. It returns nil, an [UnavailableError] or a [MisconfiguredError]. It
+	// is called rarely, and by one goroutine at a time.
 	Ready(ctx context.Context) error
 }
 
@@ -52,8 +56,8 @@ type Commit struct {
 	ProgramVersion string
 	// Partition is the partition key value of everything that is committed. Empty means DocumentID.
 	Partition string
-	// Documents are created. The first one is the inbox record, unless the store keeps another. The
-	// creation of the record decides.
+	// Documents are created. The first is also the inbox record, unless the store keeps a separate
+	// one. Of several commits for one key, the one that creates the record wins.
 	Documents []Document
 	// Changes, Version and Outcome are as in [Effects]. WithoutRecord omits the inbox record.
 	Changes       []Change
@@ -103,7 +107,7 @@ type Snapshot struct{ Documents []Read }
 // PartitionKey returns the partition key value of everything that is committed.
 func (c Commit) PartitionKey() string { return cmp.Or(c.Partition, c.DocumentID) }
 
-// A Record is the inbox record as the store has it.
+// A Record is a stored inbox record.
 type Record struct {
 	DocumentID string
 	// Key is the deduplication key, or empty if the document has none.
@@ -128,16 +132,15 @@ type Record struct {
 	Claim *ClaimRecord
 	// Stale is true if the message was stale and only the record was committed.
 	Stale bool
-	// Outcome is that of [Effects.Outcome].
+	// Outcome is the committed [Effects.Outcome].
 	Outcome []byte
 	// Outbox is true if outgoing messages were committed. See [Outbox.Pending].
 	Outbox bool
 	// Parts are the names of the message's documents after the first.
 	Parts []string
-	// MissingParts are those of Parts that the store does not have, no matter who removed them.
-	// Parts whose own TTL is over are not among them.
+	// MissingParts lists the Parts that no longer exist, except those whose own TTL has expired.
 	MissingParts []string
-	// Steps are those of the claim, if the record is one.
+	// Steps are the recorded calls of [Once], if the record is a claim.
 	Steps []Step
 	// Route is [Commit.Route]. It is nil for a record that was stored without one.
 	Route map[string]string
@@ -153,7 +156,7 @@ type Outcome struct {
 	Created bool
 	// Stale is true if the Version or a later one was stored, so only the record was committed.
 	Stale bool
-	// Claim is the claim as it is stored now, when [Store.Claim] stored it.
+	// Claim is the stored claim after a successful [Store.Claim].
 	Claim *ClaimRecord
 	// Existing is the record that prevented the commit, or nil.
 	Existing *Record

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// ErrNotFound is returned by [Store.Find] when nothing is stored under the id.
+// ErrNotFound means that a record, document or outbox does not exist.
 var ErrNotFound = errors.New("worker: document not found")
 
 // ErrConditionFailed is the cause of a [StateMovedError] when the condition of a patch is false, or
@@ -16,7 +16,7 @@ var ErrConditionFailed = errors.New("worker: condition failed")
 // UnavailableError means that the store is temporarily unusable. It counts against the circuit
 // breaker, not the message.
 type UnavailableError struct {
-	// RetryAfter is the wait that the store asked for; zero when it named none.
+	// RetryAfter is the delay that the store requested, or zero.
 	RetryAfter time.Duration
 	// Ambiguous is true if a write may have succeeded.
 	Ambiguous bool
@@ -55,7 +55,7 @@ func (e *UnstorableError) Unwrap() error { return e.Cause }
 // StateMovedError means that a document changed after the handler read it. Nothing was committed,
 // and the handler runs again, unless Cause is [ErrConditionFailed].
 type StateMovedError struct {
-	// Document is the id of the document.
+	// Document is the ID of the changed document.
 	Document string
 	Cause    error
 }
@@ -66,9 +66,9 @@ func (e *StateMovedError) Error() string {
 
 func (e *StateMovedError) Unwrap() error { return e.Cause }
 
-// UncertainError means that this message could not be committed or judged for a reason that may
-// pass, such as replica lag, an expiring document or a malformed response. The message is retried
-// and finally dead-lettered. The circuit breaker is not affected.
+// UncertainError means that this message could not be committed or judged for a possibly transient
+// reason, such as replica lag, an expiring document or a malformed response. The message is retried
+// and finally dead-lettered. The circuit breaker is not affected unless Refused is set.
 type UncertainError struct {
 	// Reason and Detail are as in [UnstorableError].
 	Reason string

@@ -13,7 +13,7 @@ import (
 // maxStack bounds the stack of a panic in a log line, in bytes.
 const maxStack = 8 << 10
 
-// A logLine is how an event is logged.
+// A logLine is the level and message with which an event is logged.
 type logLine struct {
 	level slog.Level
 	text  string
@@ -62,7 +62,7 @@ var logLines = map[EventKind]logLine{
 	EventReady:             {slog.LevelInfo, "worker is ready"},
 }
 
-// lineOf returns how an event is logged, and false when it is not.
+// lineOf returns the log line for an event, or false if the event is not logged.
 func lineOf(e Event) (logLine, bool) {
 	l, ok := logLines[e.Kind]
 	switch {
@@ -71,20 +71,20 @@ func lineOf(e Event) (logLine, bool) {
 	case e.Kind == EventLockLost && e.Judgement.Committed():
 		l = logLine{slog.LevelInfo, "lock lost after the commit, which is harmless"}
 	case e.Kind == EventReceiverReplaced && e.Reason == receiver.ReplacedLost:
-		l.level = slog.LevelInfo // which is normal now and then
+		l.level = slog.LevelInfo // an occasional lost link is normal
 	case e.Kind == EventReady && e.Detail != "":
 		l.text = "worker partly recovered"
 	}
 	return l, ok
 }
 
-// A logObserver writes the log lines: one for each message that does not end well, and one for each
-// incident.
+// A logObserver logs events. Above debug level it logs only failed messages, incidents and state
+// changes, so healthy traffic is silent.
 type logObserver struct {
 	log *slog.Logger
 
 	mu       sync.Mutex
-	incident map[EventKind]bool // kinds that were logged since the worker last received in peace
+	incident map[EventKind]bool // kinds logged since a message last arrived
 }
 
 func newLogObserver(log *slog.Logger, queue string) *logObserver {
@@ -97,8 +97,10 @@ func (o *logObserver) Observe(e Event) {
 	if !ok || (e.Kind == EventReceiverReplaced || e.Kind == EventReceivePanicked) && o.repeated(e.Kind) {
 		return
 	}
-	if ctx := trace.ContextWithSpanContext(context.Background(), e.Trace); o.log.Enabled(ctx, l.level) {
-		o.log.LogAttrs(ctx, l.level, l.text, attrsOf(e)...) //nolint:sloglint // every text is one of the constants above
+
+	ctx := trace.ContextWithSpanContext(context.Background(), e.Trace)
+	if o.log.Enabled(ctx, l.level) {
+		o.log.LogAttrs(ctx, l.level, l.text, attrsOf(e)...) //nolint:sloglint // l.text is a constant
 	}
 }
 
@@ -113,6 +115,7 @@ func (o *logObserver) endIncident() {
 func (o *logObserver) repeated(k EventKind) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	was := o.incident[k]
 	o.incident[k] = true
 	return was
@@ -144,7 +147,7 @@ func attrsOf(e Event) []slog.Attr {
 		text("judgement", e.Judgement.String())
 	}
 
-	if e.Cause != 0 {
+	if e.Cause != causeNone {
 		text("cause", e.Cause.String())
 	}
 

@@ -10,11 +10,11 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// scope names the instruments and the spans of this package.
+// scope is the OpenTelemetry instrumentation scope.
 const scope = "github.com/orderworker/orderworker/worker"
 
-// The attributes of metrics and spans. Those named orderworker are our own, all others are the
-// names of the semantic conventions of OpenTelemetry.
+// Metric and span attributes. Those without the orderworker prefix follow the OpenTelemetry
+// semantic conventions.
 const (
 	attrSystem      = attribute.Key("messaging.system")
 	attrDestination = attribute.Key("messaging.destination.name")
@@ -38,9 +38,9 @@ const (
 
 // telemetry turns events into OpenTelemetry metrics, and deliveries into spans.
 type telemetry struct {
-	tracer trace.Tracer // nil when nobody takes spans
-	name   string       // of the queue
-	server string       // host of the broker, or ""
+	tracer trace.Tracer // nil if tracing is off
+	name   string       // queue name
+	server string       // broker host, or ""
 	queue  attribute.KeyValue
 
 	counters      map[EventKind][]metric.Int64Counter
@@ -141,29 +141,32 @@ func newTelemetry(c Config, queue string, w *Worker) (*telemetry, error) {
 	}
 
 	t.calls = counter("orderworker.store.calls", "{request}", "Requests sent to the store")
+
 	var err error
 	t.charge, err = m.Float64Counter("orderworker.store.charge", metric.WithUnit("{RU}"),
 		metric.WithDescription("Request units charged by the store"))
 	errs = append(errs, err)
-	t.duration, err = m.Float64Histogram(
-		"messaging.process.duration",
-		metric.WithUnit("s"),
+
+	// The buckets are wide because a message may wait out an outage.
+	t.duration, err = m.Float64Histogram("messaging.process.duration", metric.WithUnit("s"),
 		metric.WithDescription("Time from receipt to settlement, waits included"),
-		metric.WithExplicitBucketBoundaries(.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 1800),
-	) // a message may wait for the length of an outage
+		metric.WithExplicitBucketBoundaries(.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 1800))
 	errs = append(errs, err)
+
 	t.lag, err = m.Float64Histogram("orderworker.lag", metric.WithUnit("s"),
 		metric.WithDescription("Time from enqueueing to receipt, subject to clock skew"),
 		metric.WithExplicitBucketBoundaries(.05, .25, 1, 5, 15, 60, 300, 1800, 7200, 86400))
 	errs = append(errs, err)
+
 	t.inFlight, err = m.Int64UpDownCounter("orderworker.in_flight", metric.WithUnit("{message}"),
 		metric.WithDescription("Messages in flight"))
-	return t, errors.Join(
-		append(errs, err, w.observeState(m, metric.WithAttributes(t.queue)))...)
+	errs = append(errs, err, w.observeState(m, metric.WithAttributes(t.queue)))
+
+	return t, errors.Join(errs...)
 }
 
-// observeState adds the gauges. Their callback is registered apart from them: that of an instrument
-// which another worker of the process has created before would be ignored.
+// observeState registers the gauges. It uses RegisterCallback, because a callback passed when
+// creating an instrument is ignored if another worker in the process has already created it.
 func (w *Worker) observeState(m metric.Meter, queue metric.MeasurementOption) error {
 	c := w.config
 	state, err := m.Int64ObservableGauge("orderworker.breaker.state",

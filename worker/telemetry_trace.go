@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// with adds the host of the broker when it is known.
+// with returns attrs plus the broker's host, if it is known.
 func (t *telemetry) with(attrs ...attribute.KeyValue) []attribute.KeyValue {
 	if t.server == "" {
 		return attrs
@@ -18,15 +18,20 @@ func (t *telemetry) with(attrs ...attribute.KeyValue) []attribute.KeyValue {
 	return append(attrs, attrServer.String(t.server))
 }
 
-// startSpan starts the span of a delivery. It is the child of the span that sent the message, and
-// linked to it, since the conventions let a backend look for the creation context in either place.
-// A sender that was not sampled gives a span that is not recorded, unless the sampler says
-// otherwise.
+// startSpan starts a delivery's span. It is both a child of the sender's span and linked to it,
+// because the conventions let a backend look for the creation context in either place. With a
+// parent-based sampler, it is recorded only if the sender's span was.
 func (t *telemetry) startSpan(ctx context.Context, d *delivery) (context.Context, trace.Span) {
 	ctx = propagation.TraceContext{}.Extract(ctx, carrier(d.message))
-	attrs := t.with(attrSystem.String("servicebus"), attrDestination.String(t.name), attrOperation.String("process"),
-		attrOpType.String("process"), attrMessageID.String(clip(d.message.MessageID, maxReason)),
-		attrSequence.Int64(d.sequence), attrDeliveries.Int64(int64(d.message.DeliveryCount)))
+	attrs := t.with(
+		attrSystem.String("servicebus"),
+		attrDestination.String(t.name),
+		attrOperation.String("process"),
+		attrOpType.String("process"),
+		attrMessageID.String(clip(d.message.MessageID, maxReason)),
+		attrSequence.Int64(d.sequence),
+		attrDeliveries.Int64(int64(d.message.DeliveryCount)),
+	)
 	if at := d.message.EnqueuedTime; at != nil {
 		attrs = append(attrs, attrEnqueued.Int64(at.Unix()))
 	}
@@ -83,13 +88,17 @@ func (t *telemetry) endSpan(span trace.Span, r Result, a action, how settlement)
 	span.SetAttributes(attrs...)
 }
 
-// carrier finds the trace context of a message: traceparent as OpenTelemetry sends it, or
-// Diagnostic-Id as the SDKs of Azure do, which holds the same text.
+// carrier returns a message's trace context. The Azure SDKs send the traceparent value as
+// Diagnostic-Id, which is used if traceparent is missing.
 func carrier(m *azservicebus.ReceivedMessage) propagation.MapCarrier {
 	c := propagation.MapCarrier{}
-	for from, to := range map[string]string{"Diagnostic-Id": "traceparent", "traceparent": "traceparent", "tracestate": "tracestate"} {
-		if v, ok := m.ApplicationProperties[from].(string); ok && (c[to] == "" || from == to) {
-			c[to] = v
+	if v, ok := m.ApplicationProperties["Diagnostic-Id"].(string); ok {
+		c["traceparent"] = v
+	}
+
+	for _, name := range [...]string{"traceparent", "tracestate"} {
+		if v, ok := m.ApplicationProperties[name].(string); ok {
+			c[name] = v
 		}
 	}
 	return c

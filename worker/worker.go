@@ -16,14 +16,14 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/waitlist"
 )
 
-// A Worker consumes one queue. Make one with [New] and run it once.
+// A Worker consumes one queue or subscription. Create one with [New] and call [Worker.Run] once.
 type Worker struct {
 	config     Config
 	pipeline   *Pipeline
 	receiver   *receiver.Receiver
 	sessions   SessionBroker // nil without sessions
 	breaker    *breaker.Breaker
-	room       signal
+	room       signal // the circuit breaker's limit may have changed
 	conditions *conditions
 	telemetry  *telemetry
 	logs       *logObserver
@@ -52,8 +52,8 @@ type Worker struct {
 	last            atomic.Pointer[time.Time] // when a message was last received
 
 	started   atomic.Bool
-	stop      chan struct{} // closed when the worker begins to stop
-	forceStop chan struct{} // closed when it must stop now
+	stop      chan struct{} // closed when draining begins
+	forceStop chan struct{} // closed when draining times out or is aborted
 	abort     chan struct{} // closed by Abort
 	abortOnce sync.Once
 	// pool runs message processing and calls that need an externally enforced timeout.
@@ -116,7 +116,8 @@ func New(c Config, b Broker, s Store, h Handler) (*Worker, error) {
 	w.wire(b)
 
 	w.conditions = newConditions(w.observe)
-	if w.telemetry, err = newTelemetry(c, b.Queue(), w); err != nil {
+	w.telemetry, err = newTelemetry(c, b.Queue(), w)
+	if err != nil {
 		return nil, err
 	}
 
@@ -142,16 +143,15 @@ func (w *Worker) wire(b Broker) {
 		return r, err
 	}
 
-	w.breaker = breaker.New(
-		breaker.Config{
-			Failures: c.Breaker.Failures,
-			Backoff:  c.Breaker.backoff(),
-			Capacity: c.Concurrency,
-			InFlight: w.inFlight.has,
-			Notify:   w.breakerChanged,
-			Wake:     w.room.send,
-		},
-	)
+	w.breaker = breaker.New(breaker.Config{
+		Failures: c.Breaker.Failures,
+		Backoff:  c.Breaker.backoff(),
+		Capacity: c.Concurrency,
+		InFlight: w.inFlight.has,
+		Notify:   w.breakerChanged,
+		Wake:     w.room.send,
+	})
+
 	w.waiting = waitlist.New(waitlist.Config{
 		Threshold: 2 * c.Breaker.Failures,
 		Backoff:   c.Breaker.backoff(),
@@ -159,6 +159,7 @@ func (w *Worker) wire(b Broker) {
 		NextProbe: c.Retry.HoldFor,
 		Notify:    w.outageChanged,
 	})
+
 	w.deferrals = newDeferrals(w, open)
 	w.receiver = receiver.New(receiver.Config{
 		Open:         open,

@@ -37,6 +37,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 
+	// ctx controls receiving. Messages run under work, which outlives ctx so that they can drain.
 	work, forceStop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer forceStop(nil)
 
@@ -60,21 +61,29 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 
 	loops.Go(func() { w.relay(ctx) })
-	conflict := w.pipeline.manifest.watch(ctx)
+
+	conflict := w.pipeline.manifest.watch(ctx) // blocks until shutdown
 	stop()
 
+	w.shutdown(&loops, forceStop)
+	return conflict
+}
+
+// shutdown drains the worker and closes its connections. forceStop cancels the messages in flight.
+func (w *Worker) shutdown(loops *sync.WaitGroup, forceStop context.CancelCauseFunc) {
 	begun := time.Now()
 	w.conditions.set(partStopping, "the worker is stopping")
 
 	// 1. Stop the loops and withdraw link credit, so no new message starts. A pending receive call
 	// gets a moment for messages in transit.
-	w.stopLoops(&loops)
+	w.stopLoops(loops)
 
 	// 2. Drain in-flight messages, renewing their locks. Waiting messages are abandoned only now:
 	// with credit outstanding they would come straight back, using up a delivery each time.
 	w.starting.Lock()
 	close(w.stop)
 	w.starting.Unlock()
+
 	done := make(chan struct{})
 	go func() { w.deliveries.Wait(); close(done) }()
 	if !waitFor(done, w.abort, w.config.DrainTimeout) {
@@ -85,16 +94,17 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 
 	left := w.inFlight.count()
+
 	// 4. Close the connection last, because settlement needs it.
 	var closing sync.WaitGroup
 	closing.Go(func() { w.deferrals.connection.Close(finalCloseTimeout) })
 	w.receiver.Close(finalCloseTimeout)
 	closing.Wait()
+
 	w.waiting.Close()
 	w.closeSender()
 	w.pool.Close()
 	w.observe(Event{Kind: EventStopped, Duration: time.Since(begun), InFlight: left})
-	return conflict
 }
 
 // Abort cuts a shutdown short: messages in flight are cancelled and abandoned. It is safe to
@@ -110,26 +120,26 @@ func (w *Worker) stopLoops(loops *sync.WaitGroup) {
 	}
 }
 
-// waitFor waits until done is closed, at most for d or until cut is closed, and reports whether it
-// was.
-func waitFor(done, forceStop <-chan struct{}, d time.Duration) bool {
+// waitFor reports whether done is closed within d. It gives up early if abort is closed.
+func waitFor(done, abort <-chan struct{}, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
+
 	select {
 	case <-done:
 		return true
-	case <-forceStop:
+	case <-abort:
 	case <-timer.C:
 	}
 	return false
 }
 
-// start begins processing messages.
+// start processes each message on a pool goroutine, taking one of c's credits for each.
 func (w *Worker) start(work context.Context, messages []*azservicebus.ReceivedMessage, l *receiver.Link, c *credits) {
 	w.starting.Lock()
 	defer w.starting.Unlock()
 
-	if w.stopping() { // the call was so late that nobody waited for it
+	if w.stopping() { // the receive call outlasted stopLoops
 		go w.abandonLate(messages)
 		return
 	}

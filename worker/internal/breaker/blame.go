@@ -7,47 +7,48 @@ const (
 	// each time, before it is blamed instead of the store. It is high because a store that sheds
 	// load rejects some writes and accepts others.
 	ownFailures = 10
-	// ownFailureTime is how long that must have gone on.
+	// ownFailureTime is the minimum time that those failures must span.
 	ownFailureTime = 20 * time.Minute
-	// failureTTL is how long a failure is remembered, and maxRemembered how many messages are.
+	// Once maxRemembered messages are tracked, those that have not failed for failureTTL are
+	// dropped.
 	failureTTL    = time.Hour
 	maxRemembered = 1000
 )
 
-// blame attributes a failed write to the message or the store, from this process's history. The
-// store classifies single responses; blame weighs later outcomes, and the breaker acts on it.
+// blame attributes a failed write to the message or the store. A single response often cannot tell
+// them apart, so blame checks whether the store has accepted other messages in the meantime. By the
+// error that the store returned:
 //
-//	the store answers                      and since this message's first failure          to blame
-//	documents are invalid, or can never    anything                                        the message, at once
-//	  be stored (UnstorableError)
-//	a cause that may pass, known to be     anything                                        the message, at its last delivery
-//	  the message's (UncertainError)
-//	a refusal while probes are answered    the store took a write of another message       the message, at its last delivery
-//	  (UncertainError.Refused)             it took none                                    the store
-//	it cannot be used, or an error of no   writes of others were taken between 10 of the   the message, at once: each delivery
-//	  class (UnavailableError)             failures, over at least 20 minutes                more may get lost on its way
-//	                                       anything else                                   the store
+//   - UnstorableError: the message, which is dead-lettered immediately.
+//   - UncertainError: the message, which is dead-lettered on its last delivery.
+//   - UncertainError with Refused: the store, until it accepts another message. Then as above.
+//   - UnavailableError or an unclassified error: the store, until ownFailures and ownFailureTime
+//     are both reached. The message is then dead-lettered immediately, because any further delivery
+//     could be lost in transit.
 //
 // Only a write that created documents counts as accepted: a store that rejects every write can
-// still report duplicates and conflicts. No message is settled for a failure blamed on the store. A
-// message that failed alone, or while others were stored, is a suspect: it lets others try first,
-// does not open the breaker while they succeed, and does not use their capacity. The breaker's
-// mutex guards blame.
+// still report duplicates and conflicts. No message is dead-lettered for a failure blamed on the
+// store.
+//
+// A message that failed alone, or while others were stored, is a suspect. It lets others try first,
+// does not open the breaker while they succeed, and does not use their capacity.
+//
+// The breaker's mutex guards blame.
 type blame struct {
 	inFlight func(message int64) bool
 	seen     map[int64]*failures // by sequence number
-	// proofs counts writes that the store took.
+	// writes counts the writes that the store has accepted.
 	writes int
 	// waiting counts suspects that wait for a permit.
 	waiting int
 }
 
-// failures are those of one message.
+// failures is the failure history of one message.
 type failures struct {
 	first, last time.Time
-	firstWrites int // writes taken at its first failure
-	writes      int // and at its last
-	own         int // failures with a proof since the one before
+	firstWrites int // blame.writes at the first failure
+	writes      int // blame.writes at the last failure
+	own         int // failures with an accepted write since the previous failure
 	suspect     bool
 }
 
@@ -74,18 +75,24 @@ func (b *blame) isSuspect(message int64) bool {
 func (b *blame) failed(message int64, alone bool, now time.Time) (others bool) {
 	p := b.seen[message]
 	if p == nil {
-		if p = b.remember(message, now); p == nil {
-			return false
-		}
-	} else if others = b.writes > p.writes; others {
+		p = b.remember(message, now)
+	}
+	if p == nil {
+		return false
+	}
+
+	others = b.writes > p.writes
+	if others {
 		p.own++
 	}
-	p.last, p.writes = now, b.writes
+
+	p.last = now
+	p.writes = b.writes
 	p.suspect = p.suspect || alone || p.own > 0
 	return others
 }
 
-// remember starts the failures of a message, unless there are too many already.
+// remember starts a history for a message. It returns nil if too many are tracked.
 func (b *blame) remember(message int64, now time.Time) *failures {
 	if len(b.seen) >= maxRemembered {
 		for n, p := range b.seen {
@@ -103,7 +110,7 @@ func (b *blame) remember(message int64, now time.Time) *failures {
 	return p
 }
 
-// own reports whether the failures of a message are known to be its own.
+// own reports whether a message has failed often and long enough to be blamed.
 func (b *blame) own(message int64, now time.Time) bool {
 	p := b.seen[message]
 	return p != nil && p.own >= ownFailures && now.Sub(p.first) >= ownFailureTime

@@ -11,7 +11,7 @@ import (
 	"github.com/orderworker/orderworker/internal/backoff"
 )
 
-// MaxHint bounds the wait that a store may ask for.
+// MaxHint caps the retry-after delay that a store may request.
 const MaxHint = 5 * time.Minute
 
 // Config configures a [Breaker].
@@ -39,22 +39,22 @@ type Breaker struct {
 
 	mu            sync.Mutex
 	state         State
-	epoch         int           // grows each time the breaker opens: reports of older permits say nothing
-	failures      int           // consecutive unavailable answers while closed
-	probes        int           // since the breaker opened
-	retryAt       time.Time     // the store asked not to be asked before
-	limit         int           // of the ramp
+	epoch         int           // incremented on opening, so that older permits are ignored
+	failures      int           // consecutive unavailable results while closed
+	probes        int           // probes since the breaker opened
+	retryAt       time.Time     // end of the store's retry-after delay
+	limit         int           // in-flight limit during Ramp
 	active        int           // permits of this epoch in use
 	waiting       int           // commits that wait for a permit
-	misconfigured bool          // the incident needs a person
+	misconfigured bool          // the incident needs an operator
 	since         time.Time     // when the incident began; zero without one
-	lastReport    time.Time     // when a commit or a probe last told of the store
+	lastReport    time.Time     // when a commit or probe last finished
 	changed       chan struct{} // closed at the next change
 	blame         blame
 	// proven is true once the store has responded to a commit. Until then, only one message is in
 	// flight at a time.
 	proven bool
-	// unwritten counts the calls of WithoutStore while it was not proven.
+	// unwritten counts the calls of WithoutStore while proven is false.
 	unwritten int
 	// suspectsTurn lets a suspect run this trial, because no other message arrived.
 	suspectsTurn bool
@@ -69,7 +69,7 @@ func New(c Config) *Breaker {
 	}
 }
 
-// Watch returns the state and a channel that is closed at the next change of it.
+// Watch returns the state, and a channel that is closed when the state or limit may have changed.
 func (b *Breaker) Watch() (State, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -109,13 +109,14 @@ func (b *Breaker) Room(inFlight int) int {
 func (b *Breaker) WithoutStore() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if !b.proven && b.unwritten < b.config.Capacity-1 {
 		b.unwritten++
 		b.broadcastLocked()
 	}
 }
 
-// broadcastLocked wakes everyone who waits for a change.
+// broadcastLocked wakes all waiters.
 func (b *Breaker) broadcastLocked() {
 	close(b.changed)
 	b.changed = make(chan struct{})
@@ -124,7 +125,7 @@ func (b *Breaker) broadcastLocked() {
 	}
 }
 
-// ErrNoPermit is returned when a commit may not start and must not wait any longer.
+// ErrNoPermit is returned when the wait for a permit is cancelled.
 var ErrNoPermit = errors.New("worker: stopped waiting for the store to become available")
 
 // A Permit allows one commit of a message. It must be returned by [Breaker.Report].
@@ -133,7 +134,7 @@ type Permit struct {
 	message int64
 }
 
-// TryAcquire returns a permit for the commit of a message if it may start at once.
+// TryAcquire returns a permit if the message may be committed immediately.
 func (b *Breaker) TryAcquire(message int64) (Permit, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,24 +150,26 @@ func (b *Breaker) tryLocked(message int64) (Permit, bool) {
 	if !permitted {
 		return Permit{}, false
 	}
+
 	b.active++
 	return Permit{epoch: b.epoch, message: message}, true
 }
 
-// Acquire waits until the commit of a message may start. It returns [ErrNoPermit] when ctx ends or
-// stop is closed before.
+// Acquire waits for a permit to commit a message. It returns [ErrNoPermit] if ctx ends or stop is
+// closed first.
 func (b *Breaker) Acquire(ctx context.Context, stop <-chan struct{}, message int64) (Permit, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
 	if b.state == Trial && b.blame.isSuspect(message) {
-		b.broadcastLocked() // it is about to wait, which makes room for another message to be tried first
+		b.broadcastLocked() // a waiting suspect makes room for another message to run the trial
 	}
 
 	for {
 		if p, ok := b.tryLocked(message); ok {
 			return p, nil
 		}
+
 		select {
 		case <-ctx.Done():
 			return Permit{}, ErrNoPermit
@@ -178,16 +181,18 @@ func (b *Breaker) Acquire(ctx context.Context, stop <-chan struct{}, message int
 	}
 }
 
-// waitLocked waits for a change, without the lock.
+// waitLocked releases the lock, waits for a change and reacquires the lock.
 func (b *Breaker) waitLocked(ctx context.Context, stop <-chan struct{}, suspect bool) {
 	changed := b.changed
 	b.countWaitingLocked(suspect, 1)
 	b.mu.Unlock()
+
 	select {
 	case <-changed:
 	case <-ctx.Done():
 	case <-stop:
 	}
+
 	b.mu.Lock()
 	b.countWaitingLocked(suspect, -1)
 }
@@ -246,11 +251,15 @@ func (b *Breaker) notify(c Change) {
 	}
 }
 
+// failedLocked records a failed commit. A healthy breaker tolerates Config.Failures in a row, while
+// one that is recovering reopens at the first.
 func (b *Breaker) failedLocked(p Permit, r Report) Change {
 	healthy := b.state == Closed || b.state == Trial && !b.incidentLocked()
-	if b.blame.failed(p.message, b.state == Trial && !healthy, b.lastReport) && b.state != Trial {
-		return Change{} // others are committed meanwhile
+	othersCommitted := b.blame.failed(p.message, b.state == Trial && !healthy, b.lastReport)
+	if othersCommitted && b.state != Trial {
+		return Change{}
 	}
+
 	b.failures++
 	if r.Response == Misconfigured || !healthy || b.failures >= b.config.Failures {
 		return b.openLocked(r)
@@ -270,8 +279,8 @@ func (b *Breaker) succeededLocked() Change {
 	switch {
 	case b.state == Trial && b.incidentLocked():
 		return b.rampLocked()
-	case b.state == Trial,
-		b.state == Ramp && b.limit >= b.config.Capacity: // a fresh process has nothing to recover from
+	case b.state == Trial, // a new process has no outage to ramp up from
+		b.state == Ramp && b.limit >= b.config.Capacity:
 		b.closeLocked()
 	}
 
@@ -279,13 +288,15 @@ func (b *Breaker) succeededLocked() Change {
 }
 
 func (b *Breaker) closeLocked() {
-	b.state, b.probes = Closed, 0
+	b.state = Closed
+	b.probes = 0
 	b.broadcastLocked()
 }
 
 func (b *Breaker) rampLocked() Change {
 	change := b.endIncidentLocked()
-	b.state, b.limit = Ramp, 1
+	b.state = Ramp
+	b.limit = 1
 	b.broadcastLocked()
 	return change
 }
@@ -293,19 +304,22 @@ func (b *Breaker) rampLocked() Change {
 // incidentLocked reports whether the breaker opened and its closing has not been reported yet.
 func (b *Breaker) incidentLocked() bool { return !b.since.IsZero() }
 
-// endIncidentLocked ends the incident.
+// endIncidentLocked ends the incident, if any, and returns the change to report.
 func (b *Breaker) endIncidentLocked() Change {
 	if !b.incidentLocked() {
 		return Change{}
 	}
+
 	change := Change{Closed: true, Lasted: time.Since(b.since)}
-	b.since, b.misconfigured = time.Time{}, false
+	b.since = time.Time{}
+	b.misconfigured = false
 	return change
 }
 
 // openLocked opens the breaker, or keeps it open with another cause.
 func (b *Breaker) openLocked(r Report) Change {
-	fresh, misconfigured := !b.incidentLocked(), r.Response == Misconfigured
+	fresh := !b.incidentLocked()
+	misconfigured := r.Response == Misconfigured
 	if b.state == Closed || b.state == Starting {
 		b.probes = 0
 	}
@@ -332,20 +346,20 @@ func (b *Breaker) openLocked(r Report) Change {
 	return Change{Opened: true, Misconfigured: misconfigured, Cause: r.Err}
 }
 
-// An Response classifies a call as evidence of store health.
+// A Response classifies a call as evidence of store health.
 type Response int
 
-// The answers.
+// The responses.
 const (
-	// NoEvidence: the call gave no evidence.
+	// NoEvidence: the call was not made, or its result is specific to the message.
 	NoEvidence Response = iota
 	// Responded: the store gave a healthy response but wrote nothing.
 	Responded
-	// Wrote: the store took a write.
+	// Wrote: the store accepted a write.
 	Wrote
 	// Refused: the store rejected this write but passes probes, so either may be at fault.
 	Refused
-	// Unavailable: the store cannot be used now.
+	// Unavailable: the store is temporarily unavailable.
 	Unavailable
 	// Misconfigured: the store is unusable until an operator fixes its configuration.
 	Misconfigured
@@ -354,7 +368,7 @@ const (
 // A Report is the outcome of one call or probe.
 type Report struct {
 	Response Response
-	// RetryAfter is the wait that the store asked for.
+	// RetryAfter is the delay that the store requested.
 	RetryAfter time.Duration
 	Err        error
 }
@@ -364,7 +378,7 @@ func (r Report) failed() bool { return r.Response == Unavailable || r.Response =
 // A Blame attributes a failed write to the message or the store.
 type Blame int
 
-// The sides.
+// The values of Blame.
 const (
 	Neither Blame = iota
 	Store
@@ -377,7 +391,7 @@ type Change struct {
 	// Misconfigured is true if an operator must fix the configuration.
 	Misconfigured bool
 	Cause         error
-	// Lasted is how long the incident took that is over; zero when there was none.
+	// Lasted is the duration of the incident that ended, or zero at startup.
 	Lasted time.Duration
 }
 
@@ -386,7 +400,7 @@ type State int
 
 // The states.
 const (
-	// Starting: the store has not been asked yet. Nothing is received.
+	// Starting: the store has not been probed yet. Nothing is received.
 	Starting State = iota
 	// Closed: the store works, and nothing is limited.
 	Closed

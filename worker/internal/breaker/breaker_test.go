@@ -12,11 +12,19 @@ import (
 	"github.com/orderworker/orderworker/internal/backoff"
 )
 
-func TestTheBreakerByItself(t *testing.T) {
-	down, forbidden := Report{Response: Unavailable, Err: errors.New("down")}, Report{Response: Misconfigured, Err: errors.New("forbidden")}
-	good, bad := Report{Response: Wrote}, Report{Response: Responded}
+func TestBreaker_Transitions(t *testing.T) {
+	down := Report{Response: Unavailable, Err: errors.New("down")}
+	forbidden := Report{Response: Misconfigured, Err: errors.New("forbidden")}
+	good := Report{Response: Wrote}
+	unstorable := Report{Response: Responded}
 	uncertain := Report{}
-	config := Config{Failures: 5, Capacity: 4, Backoff: backoff.Policy{Base: time.Second, Max: 30 * time.Second, Floor: time.Second / 8}}
+
+	config := Config{
+		Failures: 5,
+		Capacity: 4,
+		Backoff:  backoff.Policy{Base: time.Second, Max: 30 * time.Second, Floor: time.Second / 8},
+	}
+
 	fresh := func() (*Breaker, *[]Change) {
 		var changes []Change
 		b := New(config)
@@ -38,17 +46,17 @@ func TestTheBreakerByItself(t *testing.T) {
 
 	state := func(b *Breaker) State { s, _ := b.Watch(); return s }
 
-	t.Run("nothing is permitted before the store has answered", func(t *testing.T) {
+	t.Run("no permit before the first probe", func(t *testing.T) {
 		b := New(config)
 		stop := make(chan struct{})
 		close(stop)
 		_, err := b.Acquire(t.Context(), stop, 1)
 		require.ErrorIs(t, err, ErrNoPermit)
 		require.Zero(t, b.Room(0))
-		require.Zero(t, b.probeWait(), "the first probe is at once")
+		require.Zero(t, b.probeWait(), "the first probe is immediate")
 	})
 
-	t.Run("it opens after five unavailable results in a row, and not before", func(t *testing.T) {
+	t.Run("opens after five consecutive failures", func(t *testing.T) {
 		b, changes := fresh()
 		for range 4 {
 			try(t, b, down)
@@ -66,16 +74,16 @@ func TestTheBreakerByItself(t *testing.T) {
 		require.True(t, (*changes)[len(*changes)-1].Opened)
 	})
 
-	t.Run("messages that cannot be stored prove that the store answers", func(t *testing.T) {
+	t.Run("an unstorable message resets the failure count", func(t *testing.T) {
 		b, _ := fresh()
 		for range 20 {
 			try(t, b, down)
-			try(t, b, bad)
+			try(t, b, unstorable)
 		}
 		require.Equal(t, Closed, state(b))
 	})
 
-	t.Run("it opens at once when nothing can be stored", func(t *testing.T) {
+	t.Run("opens immediately if misconfigured", func(t *testing.T) {
 		b, changes := fresh()
 		try(t, b, forbidden)
 		require.Equal(t, Open, state(b))
@@ -87,18 +95,22 @@ func TestTheBreakerByItself(t *testing.T) {
 		try(t, b, forbidden)
 		b.recordProbe(down)
 		require.Equal(t, Open, state(b))
+
 		b.recordProbe(Report{})
 		require.Equal(t, Trial, state(b))
 		require.Equal(t, 1, b.Room(0))
 		require.Zero(t, b.Room(1))
+
 		p, err := b.Acquire(t.Context(), nil, 1)
 		require.NoError(t, err)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err = b.Acquire(ended, nil, 1)
 		require.ErrorIs(t, err, ErrNoPermit, "a second trial waits")
+
 		b.Report(p, uncertain)
-		require.Equal(t, Trial, state(b), "a message of its own fault proves nothing")
+		require.Equal(t, Trial, state(b), "a message-specific failure is no evidence")
+
 		try(t, b, good)
 		require.Equal(t, Ramp, state(b))
 		require.Equal(t, 1, b.Room(0))
@@ -118,25 +130,28 @@ func TestTheBreakerByItself(t *testing.T) {
 		b.recordProbe(Report{})
 		try(t, b, down)
 		require.Equal(t, Open, state(b))
+
 		b.recordProbe(Report{})
 		try(t, b, good)
 		try(t, b, down)
 		require.Equal(t, Open, state(b))
 	})
 
-	t.Run("a result from before it opened says nothing", func(t *testing.T) {
+	t.Run("ignores permits from before it opened", func(t *testing.T) {
 		b, _ := fresh()
 		old, err := b.Acquire(t.Context(), nil, 1)
 		require.NoError(t, err)
+
 		try(t, b, forbidden)
 		b.Report(old, good)
 		require.Equal(t, Open, state(b))
+
 		b.recordProbe(Report{})
 		b.Report(old, down)
 		require.Equal(t, Trial, state(b))
 	})
 
-	t.Run("a trial with nothing to try believes the store", func(t *testing.T) {
+	t.Run("an idle trial relies on the probe", func(t *testing.T) {
 		b, changes := fresh()
 		try(t, b, forbidden)
 		b.recordProbe(Report{})
@@ -145,7 +160,7 @@ func TestTheBreakerByItself(t *testing.T) {
 		require.True(t, (*changes)[2].Closed)
 	})
 
-	t.Run("waits grow, are jittered, and are never shorter than the store asked for", func(t *testing.T) {
+	t.Run("the probe delay is capped and honours retry-after", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b, _ := fresh()
 			hinted := down
@@ -162,7 +177,7 @@ func TestTheBreakerByItself(t *testing.T) {
 
 			hinted.RetryAfter = 24 * time.Hour
 			b.recordProbe(hinted)
-			require.LessOrEqual(t, b.probeWait(), MaxHint, "a hint is believed within reason")
+			require.LessOrEqual(t, b.probeWait(), MaxHint, "retry-after is capped")
 		})
 	})
 }

@@ -1,6 +1,6 @@
 //go:build !race
 
-// One goroutine does it all, so that the race detector would find nothing and take minutes.
+// The simulation runs on one goroutine, so the race detector would take minutes and find nothing.
 
 package breaker
 
@@ -17,34 +17,34 @@ import (
 	"github.com/orderworker/orderworker/internal/capacity"
 )
 
-// fleet simulates thousands of replicas with their queue, their scaler and the physical partitions
-// of their store, in the fake time of a bubble and in one goroutine, so that every run of a seed is
-// the same. Its replicas decide by the circuit breaker itself; it is in this package to reach the
-// steps that [Breaker.Run] and [Breaker.Acquire] make in goroutines of their own.
+// fleet is a discrete-event simulation of thousands of replicas, their queue, their scaler and the
+// store's physical partitions. It runs on one goroutine in a synctest bubble, so it is
+// deterministic. Each replica uses a real Breaker, whose private steps it calls because
+// [Breaker.Run] and [Breaker.Acquire] would block.
 type fleet struct {
 	tb     testing.TB
 	load   capacity.Load
 	random *rand.Rand
-	// events are due by their tick, one of which is a millisecond.
+	// now and the keys of events are in ticks of one millisecond.
 	now    int
 	events map[int][]func()
 
-	// queue holds the messages that wait, the next first.
+	// queue holds the undelivered messages, in order.
 	queue    []int32
 	messages []message
 	done     int
-	// doneBy counts what was completed by second, and most is the most that ever waited.
+	// doneBy counts completions per second, and most is the peak backlog.
 	doneBy []int
 	most   int
-	// units is the charge of one message, and partitions what each has left in this second.
+	// units is the RU charge per message. partitions holds each partition's remaining RUs for this
+	// second.
 	units, throughput float64
 	partitions        []float64
-	// hot is the share of the messages that belongs to partition 0; the others are spread over all
-	// of them.
+	// hot is the share of messages sent to partition 0. The rest are spread evenly.
 	hot float64
 
 	replicas []*worker
-	idle     []*worker // those whose receive call waits for messages
+	idle     []*worker // replicas with a pending receive call
 	scaler   scaler
 	// busy sums the slots in use, ten times a second.
 	busy int
@@ -61,7 +61,7 @@ type worker struct {
 	f                          *fleet
 	b                          *Breaker
 	used                       int
-	inFlight                   map[int64]bool // messages in process
+	inFlight                   map[int64]bool
 	calling, stopping, probing bool
 	waiting                    []*job // for a permit
 }
@@ -75,19 +75,26 @@ type job struct {
 }
 
 const (
-	sdkRetries   = 3 // of the store's client after 429
+	sdkRetries   = 3 // retries by the Cosmos DB client after a 429
 	startTime    = 10_000
 	maxDelivered = 10
 )
 
-// newFleet makes a fleet without replicas. Throughput is that of the whole container in request
-// units a second, 0 for any.
+// newFleet returns a fleet without replicas. throughput is the container's RU/s, or 0 for
+// unlimited.
 func newFleet(tb testing.TB, l capacity.Load, partitions int, throughput float64) *fleet {
-	return &fleet{tb: tb, load: l, random: rand.New(rand.NewPCG(1, 2)), events: map[int][]func(){}, units: l.RequestUnits(),
-		throughput: throughput, partitions: make([]float64, partitions)}
+	return &fleet{
+		tb:         tb,
+		load:       l,
+		random:     rand.New(rand.NewPCG(1, 2)),
+		events:     map[int][]func(){},
+		units:      l.RequestUnits(),
+		throughput: throughput,
+		partitions: make([]float64, partitions),
+	}
 }
 
-// run lets time pass, in which so many messages arrive each second.
+// run advances the simulation while rate messages arrive per second.
 func (f *fleet) run(seconds int, rate float64) {
 	arrived := 0.0
 	for end := f.now + seconds*1000; f.now < end; f.now++ {
@@ -126,14 +133,14 @@ func (f *fleet) newSecond() {
 	}
 }
 
-// after calls event in so many ticks, at least one.
+// after schedules event after the given number of ticks, at least one.
 func (f *fleet) after(ticks int, event func()) {
 	at := f.now + max(1, ticks)
 	f.events[at] = append(f.events[at], event)
 }
 
-// latency draws the ticks of a round trip: half of the mean, and what an exponential distribution
-// adds to it.
+// latency returns a random round-trip time in ticks. Half of the mean is fixed, and half is
+// exponentially distributed.
 func (f *fleet) latency(mean time.Duration) int {
 	ms := mean.Seconds() * 1000
 	drawn := ms/2 + f.random.ExpFloat64()*ms/2
@@ -153,7 +160,7 @@ func (f *fleet) send() {
 	f.messages = append(f.messages, m)
 }
 
-// feed gives waiting messages to the receive calls that wait, evenly.
+// feed distributes queued messages evenly over the pending receive calls.
 func (f *fleet) feed() {
 	for len(f.queue) > 0 && len(f.idle) > 0 {
 		w := f.idle[0]
@@ -164,19 +171,24 @@ func (f *fleet) feed() {
 	}
 }
 
-// start starts so many replicas now.
+// start adds n replicas.
 func (f *fleet) start(n int) {
 	for range n {
 		w := &worker{f: f, inFlight: map[int64]bool{}}
-		w.b = New(Config{Failures: 5, Capacity: f.load.Slots, Backoff: backoff.Policy{Base: time.Second, Max: 30 * time.Second, Floor: time.Second / 8},
-			InFlight: func(message int64) bool { return w.inFlight[message] }, Notify: func(Change) {}})
+		w.b = New(Config{
+			Failures: 5,
+			Capacity: f.load.Slots,
+			Backoff:  backoff.Policy{Base: time.Second, Max: 30 * time.Second, Floor: time.Second / 8},
+			InFlight: func(message int64) bool { return w.inFlight[message] },
+			Notify:   func(Change) {},
+		})
 		w.b.recordProbe(Report{Response: Responded})
 		f.replicas = append(f.replicas, w)
 		w.receive()
 	}
 }
 
-// stop stops the last n replicas: they finish what is in work, and abandon what waits.
+// stop drains the last n replicas, which finish running messages and abandon waiting ones.
 func (f *fleet) stop(n int) {
 	kept := len(f.replicas) - n
 	for _, w := range f.replicas[kept:] {
@@ -199,7 +211,7 @@ func (w *worker) receive() {
 	w.deliver(math.MaxInt)
 }
 
-// deliver brings at most n messages to a receive call.
+// deliver completes a receive call with up to n messages.
 func (w *worker) deliver(n int) {
 	f := w.f
 	n = min(n, len(f.queue), max(0, w.b.Room(w.used)))
@@ -209,7 +221,7 @@ func (w *worker) deliver(n int) {
 		w.calling = false
 		for _, id := range ids {
 			f.messages[id].deliveries++
-			if w.stopping { // it came too late
+			if w.stopping { // arrived after shutdown began
 				f.queue = append(f.queue, id)
 				continue
 			}
@@ -250,7 +262,7 @@ func (w *worker) count(j *job, n int) {
 	w.b.countWaitingLocked(w.b.blame.isSuspect(int64(j.id)), n)
 }
 
-// call is one request to the store, which the client repeats when it is refused with 429.
+// call simulates one store request, which the client retries after a 429.
 func (j *job) call(p Permit, refused int) {
 	f := j.w.f
 	f.after(f.latency(f.load.Store), func() {
@@ -271,18 +283,20 @@ func (j *job) call(p Permit, refused int) {
 	})
 }
 
-// retryAfter is what the store asks a client to wait: until the second is over.
+// retryAfter returns the store's retry-after delay: the rest of this second, plus jitter.
 func (f *fleet) retryAfter() int { return 1000 - f.now%1000 + f.random.IntN(50) }
 
-// pause waits as the worker does before it tries a message again, and abandons it when it was held
-// for long enough.
+// pause backs off before a retry as the worker does, or abandons the message after its hold time.
 func (j *job) pause() {
 	f := j.w.f
 	j.tries++
 	hold := backoff.Policy{Base: 10 * time.Minute, Max: 24 * time.Hour}.Bound(int(f.messages[j.id].deliveries) - 1)
-	wait := f.random.IntN(int(backoff.Policy{Base: 500 * time.Millisecond, Max: 15 * time.Second}.Bound(j.tries-1).Milliseconds()) + 1)
+	bound := backoff.Policy{Base: 500 * time.Millisecond, Max: 15 * time.Second}.Bound(j.tries - 1)
+	wait := f.random.IntN(int(bound.Milliseconds()) + 1)
+	held := time.Duration(f.now+wait-j.began) * time.Millisecond
+
 	switch {
-	case j.w.stopping, f.messages[j.id].deliveries < maxDelivered && time.Duration(f.now+wait-j.began)*time.Millisecond > hold:
+	case j.w.stopping, f.messages[j.id].deliveries < maxDelivered && held > hold:
 		j.abandon()
 	default:
 		f.after(max(wait, f.retryAfter()), j.commit)
@@ -312,7 +326,7 @@ func (j *job) complete() {
 	})
 }
 
-// changed tries again what waits for a permit, and receives again.
+// changed retries the jobs that wait for a permit, and resumes receiving.
 func (w *worker) changed() {
 	waiting := w.waiting
 	w.waiting = nil
@@ -324,8 +338,7 @@ func (w *worker) changed() {
 	w.receive()
 }
 
-// watch does what Run does: it probes while the breaker is open, and ends a trial for which there
-// is nothing to try.
+// watch mirrors Run: it probes while the breaker is open, and ends an idle trial.
 func (w *worker) watch() {
 	b := w.b
 	if w.probing || b.state != Open && (b.state != Trial || !b.incidentLocked()) {
@@ -352,11 +365,12 @@ func (w *worker) watch() {
 	})
 }
 
-// scaler is the rule of the templates: so many messages in the queue for each replica, up to most.
+// scaler models the templates' scale rule: one replica for every perReplica messages, with a
+// maximum.
 type scaler struct {
 	most, perReplica int
 	starting         int
-	wanted           []int // by the polls of the last five minutes, in which replicas are kept
+	wanted           []int // desired counts within the five-minute scale-in window
 }
 
 func (f *fleet) scale() {
@@ -382,7 +396,7 @@ func (f *fleet) scale() {
 	}
 }
 
-// rate is what was completed in each of the last seconds on average.
+// rate returns the mean completions per second over the last seconds.
 func (f *fleet) rate(seconds int) float64 {
 	sum := 0
 	for _, n := range f.doneBy[len(f.doneBy)-seconds:] {

@@ -25,8 +25,11 @@ func (b *Breaker) Run(ctx context.Context, probe func(context.Context) Report, i
 			if !backoff.Sleep(ctx, b.probeWait()) {
 				continue
 			}
-			if r := probe(ctx); !r.failed() || ctx.Err() == nil {
-				b.recordProbe(r) // what was cut short by a stop says nothing of the store
+
+			// A probe that shutdown cancelled is no evidence of an outage.
+			r := probe(ctx)
+			if !r.failed() || ctx.Err() == nil {
+				b.recordProbe(r)
 			}
 			continue
 		}
@@ -46,6 +49,7 @@ func (b *Breaker) Run(ctx context.Context, probe func(context.Context) Report, i
 func (b *Breaker) trialOver() <-chan time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.state != Trial || !b.incidentLocked() {
 		return nil
 	}
@@ -75,6 +79,7 @@ func (b *Breaker) probeIdle(ctx context.Context, probe func(context.Context) Rep
 func (b *Breaker) probeWait() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	wait := time.Duration(0)
 	if b.state != Starting {
 		wait = b.config.Backoff.Wait(b.probes)
@@ -93,10 +98,11 @@ func (b *Breaker) recordProbe(r Report) {
 	case r.failed():
 		change = b.openLocked(r)
 	default:
-		if b.state == Starting { // its first commit proves the store, but it is ready for it
+		if b.state == Starting { // report ready now, since an idle worker may never commit
 			change = Change{Closed: true}
 		}
-		b.state, b.suspectsTurn = Trial, false
+		b.state = Trial
+		b.suspectsTurn = false
 		b.broadcastLocked()
 	}
 
@@ -104,8 +110,8 @@ func (b *Breaker) recordProbe(r Report) {
 	b.notify(change)
 }
 
-// recordIdleProbe records the result of an idle probe that started at begun. Any commit result since then
-// takes precedence.
+// recordIdleProbe records the result of an idle probe that started at begun. Any commit result
+// since then takes precedence.
 func (b *Breaker) recordIdleProbe(r Report, begun time.Time) {
 	b.mu.Lock()
 	var change Change
@@ -114,22 +120,23 @@ func (b *Breaker) recordIdleProbe(r Report, begun time.Time) {
 	case working && r.failed() && !b.lastReport.After(begun):
 		change = b.openLocked(r)
 	case !r.failed() && b.state == Ramp && b.active == 0:
-		b.closeLocked() // nothing came for long enough to be asked
+		b.closeLocked() // there is no traffic to ramp up
 	}
+
 	b.lastReport = time.Now()
 	b.mu.Unlock()
 	b.notify(change)
 }
 
-// endIdleTrial ends a trial that had no message to try, relying on the probe alone. If only suspects
-// are waiting, they get their turn.
+// endIdleTrial ends a trial that had no message to try, relying on the probe alone. If only
+// suspects are waiting, they get their turn.
 func (b *Breaker) endIdleTrial(inFlight int) {
 	b.mu.Lock()
 	var change Change
 	switch {
 	case b.state != Trial || b.active > 0:
 	case inFlight == 0 && !b.proven:
-		change = b.endIncidentLocked() // ready, and the first commit is still to come
+		change = b.endIncidentLocked() // report ready, but stay in Trial until the first commit
 		b.broadcastLocked()
 	case inFlight == 0:
 		change = b.rampLocked()

@@ -24,9 +24,10 @@ func (r *Receiver) reportIfSlow(f func() error) error {
 			Detail: fmt.Sprintf("no response for %v: %s", slowAfter, brokerfault.Connection.Advice()),
 		})
 	})
+
 	err := f()
 	if !timer.Stop() {
-		<-reported // or it would come after the good news
+		<-reported // so that Unreachable cannot arrive after the caller's Reachable
 	}
 	return err
 }
@@ -37,6 +38,7 @@ func (r *Receiver) contact(ctx context.Context, l *Link) error {
 	if r.peekFailure.now() || r.intake.lowBandwidth() {
 		return r.ping(ctx, l)
 	}
+
 	if (r.peekFirst || r.peekFailure.over()) && !l.attached.Load() {
 		// Once the links are attached, the next peek is quick.
 		if err := r.ping(ctx, l); err != nil {
@@ -47,12 +49,14 @@ func (r *Receiver) contact(ctx context.Context, l *Link) error {
 
 	n := 1
 	if r.peekFirst {
-		r.peekFirst, n = false, peekPage
+		r.peekFirst = false
+		n = peekPage
 	}
 
 	_, err := r.peek(ctx, l, 0, n)
 	switch FaultOf(err) {
-	case brokerfault.None, brokerfault.Panic: // a message that makes the client panic was an answer, too
+	case brokerfault.None, brokerfault.Panic: // the client can only panic on a message it has received
+		// A single failure was a false alarm, so undo the isolation that it started.
 		if r.peekFailure.count == 1 {
 			r.isolateUntil = r.peekFailure.isolated
 		}
@@ -73,14 +77,17 @@ func (r *Receiver) contact(ctx context.Context, l *Link) error {
 	return err
 }
 
-// ping tries to renew a nonexistent lock.
+// ping checks that the queue is reachable without transferring a message. It renews a nonexistent
+// lock, so "lock lost" is the healthy response.
 func (r *Receiver) ping(ctx context.Context, l *Link) error {
 	timeout := peekTimeout
 	if l.attached.Load() {
 		timeout = pingTimeout
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	m := &azservicebus.ReceivedMessage{LockToken: [16]byte{15: 1}}
 	err := l.Call(ctx, r.config.Stuck,
 		func(ctx context.Context, c Client) error { return c.RenewMessageLock(ctx, m, nil) })
@@ -116,9 +123,9 @@ const (
 // causes are messages with property types that the client cannot decode, and some partitioned
 // queues.
 type peekFailure struct {
-	count int // that failed in a row although the queue answers
+	count int // consecutive failed peeks
 	until time.Time
-	// isolated is until when messages were received one at a time for another reason.
+	// isolated is the end of an isolation that has another cause, and must outlast this failure.
 	isolated time.Time
 }
 
@@ -129,7 +136,8 @@ func (b peekFailure) over() bool { return b.count > 0 && !b.now() }
 // unreadable records that peeking fails on a reachable queue. A message that breaks a peek also
 // breaks a receive: the client loses its connection and the rest of the batch.
 func (r *Receiver) unreadable() {
-	if r.peekFailure.count++; r.peekFailure.count == 1 {
+	r.peekFailure.count++
+	if r.peekFailure.count == 1 {
 		r.peekFailure.isolated = r.isolateUntil
 	}
 
@@ -161,6 +169,7 @@ func (r *Receiver) linkLost(begun time.Time) bool {
 	if r.peekFailure.count == 0 {
 		return false
 	}
+
 	now := time.Now()
 	r.isolateUntil = now.Add(r.isolation())
 	return now.Sub(begun) > flapLifetime

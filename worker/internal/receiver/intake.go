@@ -20,7 +20,7 @@ const (
 	slowMemory = time.Minute
 	// relearnLock is how long a lock that was seen to be shorter than configured is remembered.
 	relearnLock = 10 * time.Minute
-	// maxArrivals bounds the arrivals that are remembered.
+	// maxArrivals limits the history used to estimate bandwidth.
 	maxArrivals = 64
 )
 
@@ -33,10 +33,10 @@ type intake struct {
 	maxBatch int // the number of slots
 
 	mu       sync.Mutex
-	limit    int // 0 while nothing is limited
+	limit    int // 0 means unlimited
 	arrivals []arrival
-	// fullLock is how much of a lock a message has at most when it is sent. It is less than
-	// configured when the lock of the queue is shorter, or our clock is ahead.
+	// fullLock is the longest that a lock can have left when its message is sent. It is less than
+	// configured if the queue has a shorter lock duration or the local clock is ahead.
 	fullLock time.Duration
 	learned  time.Time
 	// slow is when an aged lock last arrived, and slowSize the message size then, in bytes.
@@ -54,15 +54,15 @@ type intake struct {
 // An arrival describes the result of one receive call.
 type arrival struct {
 	at          time.Time
-	count, size int // messages, and their bytes together
+	count, size int // number of messages, and their total size in bytes
 }
 
 // A batch describes the messages received and those still in transit.
 type batch struct {
 	arrival
-	left      time.Duration // of the lock that is nearest to its end, by the broker's clock
-	requested time.Time     // when it was asked for at the earliest
-	inTransit int           // messages asked for that have not come
+	left      time.Duration // time until the earliest lock expiry that the broker stated
+	requested time.Time     // when the oldest outstanding credit was issued
+	inTransit int           // messages requested but not yet received
 }
 
 func newIntake(lock time.Duration, maxBatch int) *intake {
@@ -70,16 +70,20 @@ func newIntake(lock time.Duration, maxBatch int) *intake {
 }
 
 // arrived records a batch. withdraw is true if messages in transit would arrive with expired or
-// nearly expired locks. news describes a new incident.
+// nearly expired locks. warning is set once per incident.
 func (i *intake) arrived(b batch) (withdraw bool, warning string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 
 	if b.at.Sub(i.learned) > relearnLock {
-		i.fullLock, i.learned = i.lock, b.at
+		i.fullLock = i.lock
+		i.learned = b.at
 	}
-	if possible := b.left + b.at.Sub(b.requested); possible < i.fullLock { // a message was not sent before it was asked for
-		i.fullLock, i.learned = max(possible, time.Second), b.at
+
+	// A message cannot have been locked before it was requested, which bounds the lock duration.
+	if possible := b.left + b.at.Sub(b.requested); possible < i.fullLock {
+		i.fullLock = max(possible, time.Second)
+		i.learned = b.at
 	}
 
 	i.last = b.at
@@ -89,15 +93,18 @@ func (i *intake) arrived(b batch) (withdraw bool, warning string) {
 	}
 
 	age := max(i.fullLock-b.left, 0)
+	representative := b.size >= i.slowSize/2 || b.at.Sub(i.slow) > slowMemory
 	i.alone = false
+
 	switch {
 	case age > min(i.fullLock/4, maxTransit):
 		if size, rate := i.rateLocked(b.at, age); rate >= minRate {
 			return i.lowerLocked(b, age, size, rate)
 		}
-	case age <= min(i.fullLock/8, maxTransit/2) && i.limit > 0 && (b.size >= i.slowSize/2 || b.at.Sub(i.slow) > slowMemory):
-		// The first of those that were asked for together is always fresh; all of them must be.
-		if i.inTime += b.count; i.inTime >= 2*i.limit-1 {
+	case age <= min(i.fullLock/8, maxTransit/2) && i.limit > 0 && representative:
+		// The first message of a batch always arrives promptly, so wait until a whole batch has.
+		i.inTime += b.count
+		if i.inTime >= 2*i.limit-1 {
 			i.raiseLocked()
 		}
 	}
@@ -105,12 +112,12 @@ func (i *intake) arrived(b batch) (withdraw bool, warning string) {
 	return false, ""
 }
 
-// rateLocked returns the mean size of the messages that arrived while a lock became that old, in
-// bytes, and their bytes a second.
+// rateLocked returns the mean message size and the bytes per second over the last age.
 func (i *intake) rateLocked(now time.Time, age time.Duration) (size int, rate float64) {
 	count, total, since := 0, 0, now.Add(-age)
 	for n := len(i.arrivals) - 1; n >= 0 && (i.arrivals[n].at.After(since) || count == 0); n-- {
-		count, total = count+i.arrivals[n].count, total+i.arrivals[n].size
+		count += i.arrivals[n].count
+		total += i.arrivals[n].size
 	}
 	return total / max(count, 1), float64(total) / max(age, time.Millisecond).Seconds()
 }
@@ -118,18 +125,18 @@ func (i *intake) rateLocked(now time.Time, age time.Duration) (size int, rate fl
 // lowerLocked lowers the limit to the number of messages that can arrive in time.
 func (i *intake) lowerLocked(b batch, age time.Duration, size int, rate float64) (withdraw bool, warning string) {
 	fits := int(rate * min(i.fullLock/8, maxTransit/2).Seconds() / float64(max(size, 1)))
-	now := i.limit
-	if now == 0 {
-		now = i.maxBatch
+	current := i.limit
+	if current == 0 {
+		current = i.maxBatch
 	}
 
 	i.alone = b.count+b.inTransit <= 1
-	i.limit = max(min(fits, now/2), 1)
+	i.limit = max(min(fits, current/2), 1)
 	i.inTime = 0
 	i.slow = b.at
 	i.slowSize = size
 	i.lowered = b.at
-	last := age + time.Duration(float64(b.inTransit*size)/rate*float64(time.Second))
+
 	if !i.reported {
 		warning = fmt.Sprintf(
 			"a lock of %v arrived with %v left, because messages of %d bytes are transferred at %.0f bytes/s. "+
@@ -139,13 +146,18 @@ func (i *intake) lowerLocked(b batch, age time.Duration, size int, rate float64)
 		i.reported = true
 	}
 
-	return b.inTransit > 0 && last > i.fullLock*3/4, warning
+	// Estimate the age of the last lock in transit when it arrives.
+	lastAge := age + time.Duration(float64(b.inTransit*size)/rate*float64(time.Second))
+	return b.inTransit > 0 && lastAge > i.fullLock*3/4, warning
 }
 
+// raiseLocked doubles the limit, and lifts it once it reaches the number of slots.
 func (i *intake) raiseLocked() {
 	i.inTime = 0
-	if i.limit *= 2; i.limit >= i.maxBatch {
-		i.limit, i.reported = 0, false
+	i.limit *= 2
+	if i.limit >= i.maxBatch {
+		i.limit = 0
+		i.reported = false
 	}
 }
 
@@ -154,9 +166,11 @@ func (i *intake) raiseLocked() {
 func (i *intake) lost(received, now time.Time) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+
 	if received.Before(i.lowered) {
 		return
 	}
+
 	if i.limit == 0 {
 		i.limit = i.maxBatch
 	}
@@ -172,6 +186,7 @@ func (i *intake) lost(received, now time.Time) {
 func (i *intake) room(n, inFlight int, now time.Time) (maxBatch int, wait time.Duration) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+
 	if i.limit == 0 {
 		return n, 0
 	}
@@ -221,7 +236,7 @@ func (r *Receiver) measureBatch(messages []*azservicebus.ReceivedMessage, l *Lin
 	}
 }
 
-// sizeOf is about how many bytes a message takes on the line.
+// sizeOf estimates a message's size on the wire, in bytes.
 func sizeOf(m *azservicebus.ReceivedMessage) int {
 	const envelope = 300 // properties and annotations
 	size := envelope + len(m.Body)

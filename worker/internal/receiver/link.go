@@ -15,8 +15,7 @@ import (
 const (
 	// openTimeout limits opening a client, which involves no I/O with the SDK.
 	openTimeout = 10 * time.Second
-	// closeTimeout bounds the closing of a client that is given up. The SDK may wait a minute for a
-	// peer that is gone.
+	// closeTimeout limits closing a retired client. The SDK may wait a minute for a dead peer.
 	closeTimeout = 5 * time.Second
 	// saturatedCloseTimeout is shorter, because messages in transit take bandwidth from the next
 	// client until the connection closes.
@@ -26,28 +25,29 @@ const (
 	retirePoll    = 10 * time.Millisecond
 )
 
-// ErrClosed is returned when the connection is closed because the worker stops.
+// ErrClosed is returned after [Receiver.Close].
 var ErrClosed = errors.New("worker: connection closed for shutdown")
 
-// maxFailures is the number of consecutive failures on the management link after which a link is
-// given up. That link can be dead while the one for messages lives: the broker's client never
+// maxFailures is the number of consecutive management link failures after which a Link is replaced.
+// The management link can be dead while messages still arrive, because the Service Bus client never
 // repairs it after a server-busy detach.
 const maxFailures = 2
 
-// A Link is one client on a dedicated connection.
+// A Link is one client on a dedicated connection. It comprises two AMQP links: one for messages,
+// and a management link for peeks, lock renewals and settlement by lock token.
 type Link struct {
 	client Client
-	// retired is closed when the link is given up, and closed when its client is closed, too.
+	// retired is closed when the link is taken out of use, and closed once its client has closed.
 	retired, closed chan struct{}
 	// attached is true once a call has succeeded, so the client's links are attached.
 	attached atomic.Bool
-	// setup is held by the one call that sets the links up, while the link is not proven.
+	// setup is a cancellable mutex, held by the call that attaches the links.
 	setup chan struct{}
 	// failures counts consecutive failures on the management link.
 	failures atomic.Int64
-	// calls is the number of calls under way.
+	// calls is the number of calls in flight.
 	calls atomic.Int64
-	// pool makes the calls of Call.
+	// pool runs the calls.
 	pool *supervise.Pool
 	// credit is the outstanding link credit. Only the Run goroutine uses it.
 	credit int
@@ -60,7 +60,7 @@ type Link struct {
 	contacted time.Time
 }
 
-// NewLink returns a link over c, whose calls p makes.
+// NewLink returns a link over c that runs its calls on p.
 func NewLink(c Client, p *supervise.Pool) *Link {
 	return &Link{
 		client:  c,
@@ -80,13 +80,13 @@ func (l *Link) Succeeded() {
 	l.failures.Store(0)
 }
 
-// Call makes a client call other than a receive. Calls are serialised until the link is proven,
+// Call makes a client call other than a receive. Calls are serialised until the link is attached,
 // because the client blocks other calls while attaching and ignores their contexts.
 func (l *Link) Call(ctx context.Context, grace time.Duration, f func(context.Context, Client) error) error {
 	if !l.attached.Load() {
 		select {
 		case l.setup <- struct{}{}:
-			if l.attached.Load() { // by the call that was waited for
+			if l.attached.Load() { // the previous holder attached it
 				<-l.setup
 			} else {
 				defer func() { <-l.setup }()
@@ -138,7 +138,7 @@ func (r *Receiver) Uses(l *Link) bool {
 	return r.current == l
 }
 
-// retire gives l up and closes it in the background. It reports whether l was in use until now.
+// retire takes l out of use and closes it in the background. It returns false if l was not in use.
 func (r *Receiver) retire(l *Link) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -150,13 +150,16 @@ func (r *Receiver) retire(l *Link) bool {
 	r.current = nil
 	close(l.retired)
 	r.closing = append(slices.DeleteFunc(r.closing, func(l *Link) bool { return supervise.Closed(l.closed) }), l)
+
 	go func() {
 		defer close(l.closed)
-		// The client does not close under a call that sets links up, and the calls end by
-		// themselves.
+
+		// The client cannot close while a call is attaching links, so let the calls finish or time
+		// out.
 		for end := time.Now().Add(retireTimeout); l.calls.Load() > 0 && time.Now().Before(end); {
 			backoff.Sleep(context.Background(), retirePoll)
 		}
+
 		timeout := closeTimeout
 		if l.saturated {
 			timeout = saturatedCloseTimeout
@@ -173,17 +176,20 @@ func (r *Receiver) Close(d time.Duration) {
 	r.closed = true
 	l := r.current
 	r.mu.Unlock()
+
 	r.retire(l)
 	r.awaitClosing(d)
 }
 
-// awaitClosing waits for the closing of links that were given up, at most for d.
+// awaitClosing waits up to d for retired links to close.
 func (r *Receiver) awaitClosing(d time.Duration) {
 	r.mu.Lock()
 	closing := slices.Clone(r.closing)
 	r.mu.Unlock()
+
 	timer := time.NewTimer(d)
 	defer timer.Stop()
+
 	for _, l := range closing {
 		select {
 		case <-l.closed:
@@ -207,11 +213,11 @@ func (r *Receiver) closeClient(c Client, timeout time.Duration) {
 // confirmed it.
 const AttemptTimeout = 3 * time.Second
 
-// WallUntil is the time from now to the broker's t. Now has a monotonic reading that t lacks, so it
-// is by the wall clock.
+// WallUntil returns the time from now until the broker's timestamp t. It uses the wall clock,
+// because t has no monotonic reading.
 func WallUntil(t, now time.Time) time.Duration { return t.Sub(now.Round(0)) }
 
-// FaultOf is [brokerfault.Of], for calls that were bounded by package supervise.
+// FaultOf extends [brokerfault.Of] with the errors of package supervise.
 func FaultOf(err error) brokerfault.Fault {
 	if errors.Is(err, supervise.ErrStuck) {
 		return brokerfault.Stuck

@@ -21,11 +21,11 @@ const maxReceiveFailures = 2
 type receiveOutcome int
 
 const (
-	receivedSome  receiveOutcome = iota // messages came
-	timedOut                            // the whole wait passed and none came
-	returnedEarly                       // no message, no error, and the wait had not passed
-	interrupted                         // we ended it ourselves
-	receiveFailed                       // it returned an error, panicked or did not return
+	receivedSome  receiveOutcome = iota // messages arrived
+	timedOut                            // no message arrived within the timeout
+	returnedEarly                       // no message and no error, before the timeout
+	interrupted                         // the receiver cancelled the call
+	receiveFailed                       // the call failed, panicked or hung
 )
 
 // Run receives until ctx is done and passes each batch to start immediately. It never requests more
@@ -33,6 +33,7 @@ const (
 func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedMessage, *Link)) {
 	failures := 0
 	r.contacted = time.Now()
+
 	for ctx.Err() == nil {
 		n, _ := r.room()
 		if n <= 0 && !r.idle(ctx) {
@@ -45,7 +46,7 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 		}
 		if n <= 0 && err == nil {
 			failures = 0
-			continue // the broker was only asked whether it is there
+			continue // without capacity, this was only a reachability check
 		}
 
 		begun, outcome := time.Now(), receiveFailed
@@ -55,7 +56,9 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 
 		switch outcome {
 		case receivedSome:
-			failures, r.recheck, r.suspicion = 0, false, suspicion{}
+			failures = 0
+			r.recheck = false
+			r.suspicion = suspicion{}
 			r.config.Notify(Notice{Kind: Arrived})
 			continue
 		case timedOut:
@@ -128,7 +131,8 @@ func (r *Receiver) idle(ctx context.Context) (overdue bool) {
 // management link, on which the client busy-loops.
 func (r *Receiver) prepare(ctx context.Context, l *Link) error {
 	wasAttached := l.attached.Load()
-	if wasAttached && !r.peekFirst && (r.peekFailure.count == 0 || r.peekFailure.now()) && time.Since(l.contacted) < r.config.Silence {
+	peekDue := r.peekFirst || r.peekFailure.over() || time.Since(l.contacted) >= r.config.Silence
+	if wasAttached && !peekDue {
 		return nil
 	}
 
@@ -142,7 +146,7 @@ func (r *Receiver) prepare(ctx context.Context, l *Link) error {
 
 	switch {
 	case ctx.Err() != nil:
-		return nil // the worker stops, and receives no more
+		return nil // shutting down
 	case err == nil:
 		r.reached(l)
 	case wasAttached:
@@ -152,32 +156,32 @@ func (r *Receiver) prepare(ctx context.Context, l *Link) error {
 	return err
 }
 
-// handleFailure handles a failed or stuck receive call, backs off if needed, and returns the updated
-// count of consecutive failures.
+// handleFailure handles a failed or stuck receive call, backs off if needed, and returns the
+// updated count of consecutive failures.
 func (r *Receiver) handleFailure(ctx context.Context, l *Link, failures int, err error) int {
 	fault := FaultOf(err)
 	if fault == brokerfault.Panic {
-		// The culprit is locked with the rest, so the next call has another message. No reason to
-		// wait for long.
+		// The message that caused the panic is now locked, so the next call gets another one and
+		// needs no long backoff.
 		r.isolate(err)
 		failures = min(failures, 1)
 	}
 
 	failures++
 	r.replaceIfBroken(l, failures, fault, err)
-	if fault != brokerfault.None || failures >= maxReceiveFailures { // a lost link is normal now and then
+	if fault != brokerfault.None || failures >= maxReceiveFailures { // an occasional lost link is normal
 		backoff.Sleep(ctx, Backoff().Wait(failures-1))
 	}
 
 	return failures
 }
 
-// isolate makes the next calls ask for one message at a time, so that a message that makes the
-// client panic takes no other down with it. It comes back when its lock ends, until the broker
-// dead-letters it.
+// isolate switches to receiving one message at a time, so that a message that panics the client
+// does not cost the rest of its batch a delivery. That message returns each time its lock expires,
+// until the broker dead-letters it.
 func (r *Receiver) isolate(err error) {
 	r.isolateUntil = time.Now().Add(r.isolation())
-	r.peekFailure.isolated = r.isolateUntil // a good look after one that failed does not lift this
+	r.peekFailure.isolated = r.isolateUntil // a successful peek must not end this isolation
 	r.config.Notify(Notice{Kind: Panicked, Reason: ReplacedPanic, Detail: brokerfault.Panic.Advice(), Err: err})
 }
 
@@ -203,12 +207,11 @@ func (r *Receiver) replaceIfBroken(l *Link, failures int, fault brokerfault.Faul
 }
 
 const (
-	// batchWindow is how long the client collects further messages after the first. Longer fills
-	// batches better on a trickle, and makes each first message wait.
+	// batchWindow is how long the client collects further messages after the first. A longer window
+	// fills batches better under light load, but adds latency.
 	batchWindow = 2 * time.Millisecond
-	// StopGrace is how long a receive call may still return messages that are on their way when the
-	// worker stops. Cancelled at once, it would leave them with a receiver that is about to be
-	// closed, locked until the lock ends.
+	// StopGrace is how long a receive call continues after shutdown begins. If it were cancelled
+	// immediately, messages in transit would stay locked until their locks expire.
 	StopGrace = 250 * time.Millisecond
 )
 
@@ -220,7 +223,7 @@ func (r *Receiver) receive(
 	n int,
 ) (receiveOutcome, error) {
 	if ctx.Err() != nil {
-		return interrupted, nil // a call would issue credit all the same
+		return interrupted, nil // even a cancelled call would issue credit
 	}
 
 	timeout := r.config.Silence
@@ -242,27 +245,26 @@ func (r *Receiver) receive(
 	defer watcher.Wait()
 	defer close(done)
 
-	options := &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: batchWindow}
-	messages, err := supervise.Call(
-		rctx,
-		r.config.Pool,
-		r.config.Stuck,
-		func(ctx context.Context) ([]*azservicebus.ReceivedMessage, error) {
-			l.calls.Add(1)
-			defer l.calls.Add(-1)
-			if supervise.Closed(
-				l.retired) { // its closing does not wait for a call that begins now, and the client would make this one wait for that
-				<-ctx.Done()
-				return nil, ctx.Err()
-			}
-			return l.client.ReceiveMessages(ctx, n, options)
-		},
-		func(late []*azservicebus.ReceivedMessage, _ error) { r.config.Late(late) },
-	)
+	call := func(ctx context.Context) ([]*azservicebus.ReceivedMessage, error) {
+		l.calls.Add(1)
+		defer l.calls.Add(-1)
+
+		// A retired link may already be closing, and the client would block this call until it has.
+		if supervise.Closed(l.retired) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+
+		options := &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: batchWindow}
+		return l.client.ReceiveMessages(ctx, n, options)
+	}
+	late := func(messages []*azservicebus.ReceivedMessage, _ error) { r.config.Late(messages) }
+	messages, err := supervise.Call(rctx, r.config.Pool, r.config.Stuck, call, late)
 
 	l.credit = max(n, l.credit) - len(messages)
 	r.measureBatch(messages, l)
 	start(messages, l)
+
 	switch {
 	case len(messages) > 0:
 		l.attached.Store(true)

@@ -33,10 +33,10 @@ type Client interface {
 type Config struct {
 	// Open returns a new client on a dedicated connection. It does no I/O.
 	Open func(ctx context.Context) (Client, error)
-	// LockDuration is that of the queue, and Concurrency the number of slots.
+	// LockDuration is the queue's lock duration, and Concurrency the number of slots.
 	LockDuration time.Duration
 	Concurrency  int
-	// Silence, Stuck and NotReceiving are those of worker.WatchdogConfig. HoldFor is how long
+	// Silence, Stuck and NotReceiving are as in worker.WatchdogConfig. HoldFor returns how long
 	// another replica may hold a message in its nth delivery.
 	Silence      time.Duration
 	Stuck        time.Duration
@@ -53,11 +53,11 @@ type Config struct {
 	Has      func(sequence int64) bool
 	// Late abandons messages from a receive call that returned too late.
 	Late func([]*azservicebus.ReceivedMessage)
-	// Peeked is shown every page that is peeked. It may be nil.
+	// Peeked is called with every peeked page. It may be nil.
 	Peeked func([]*azservicebus.ReceivedMessage)
 	// Notify receives every notice. It is called concurrently.
 	Notify func(Notice)
-	// Pool makes the calls.
+	// Pool runs the client calls.
 	Pool *supervise.Pool
 }
 
@@ -68,17 +68,17 @@ type Receiver struct {
 	intake *intake
 
 	mu      sync.Mutex
-	current *Link // any goroutine may give it up; the next call opens another
+	current *Link // nil once retired; the next call opens another
 	closed  bool
-	closing []*Link // those that were given up, and are perhaps still being closed
+	closing []*Link // retired links that may still be closing
 
-	// The rest is for the goroutine of Run only.
+	// Only the Run goroutine uses the remaining fields.
 	last         *Link // the link of the last receive call
 	isolateUntil time.Time
 	peekFailure  peekFailure
-	peekFirst    bool      // messages came again, or a link was lost: the queue is looked at before the next call
-	contacted    time.Time // when the queue was last seen to answer
-	recheck      bool      // a message was seen waiting, and gets a moment to arrive
+	peekFirst    bool      // check for an undecodable message before the next receive call
+	contacted    time.Time // when the queue last responded
+	recheck      bool      // a peek found a message, which may be about to arrive
 	suspicion    suspicion
 }
 
@@ -87,15 +87,15 @@ func New(c Config) *Receiver {
 	return &Receiver{config: c, intake: newIntake(c.LockDuration, c.Concurrency)}
 }
 
-// Failed records a failure on the management link of l, and gives l up after some in a row.
+// Failed records a failure on the management link of l. Consecutive failures replace l.
 func (r *Receiver) Failed(l *Link, err error) {
 	if l.failures.Add(1) >= maxFailures {
 		r.replace(l, ReplacedManagement, err)
 	}
 }
 
-// LostEarly records that a lock was lost before its first renewal, of a message that was received
-// at that time.
+// LostEarly records that a message received at the given time lost its lock before the first
+// renewal.
 func (r *Receiver) LostEarly(received time.Time) { r.intake.lost(received, time.Now()) }
 
 // Withdraw retires the link if it has outstanding credit, and waits up to d for it to close.
@@ -141,20 +141,20 @@ const (
 	Unreachable
 	// Stalled: the queue has messages but none arrives. Detail suggests a fix.
 	Stalled
-	// NoneWaiting: no message waits in the queue.
+	// NoneWaiting: the queue has no message for this receiver.
 	NoneWaiting
 	// Replaced: the link was replaced. Reason is set.
 	Replaced
-	// Panicked: the broker's client panicked over a message that it was handed.
+	// Panicked: the Service Bus client panicked while decoding a message.
 	Panicked
 	// Unreadable: the queue is reachable but peeking fails.
 	Unreadable
-	// LowBandwidth: low bandwidth ages locks in transit, so batches are reduced. Detail gives the lock,
-	// size and bandwidth.
+	// LowBandwidth: low bandwidth ages locks in transit, so batches are reduced. Detail gives the
+	// lock, size and bandwidth.
 	LowBandwidth
 )
 
-// A Notice is one thing that happened to the receiver.
+// A Notice reports a receiver event to the worker.
 type Notice struct {
 	Kind   NoticeKind
 	Reason string
@@ -162,13 +162,13 @@ type Notice struct {
 	Err    error
 }
 
-// Why a link was replaced.
+// The reasons for replacing a link. They appear in logs and metrics.
 const (
-	ReplacedLost       = "link_lost"       // its link or connection is lost, which is normal now and then
-	ReplacedFailing    = "failing"         // its calls fail
-	ReplacedStuck      = "stuck"           // its calls do not return
+	ReplacedLost       = "link_lost"       // the link or connection was lost, which is routine
+	ReplacedFailing    = "failing"         // receive calls keep failing
+	ReplacedStuck      = "stuck"           // a receive call hung
 	ReplacedPanic      = "panic"           // the client panicked
-	ReplacedSilent     = "silent"          // messages wait and it receives none
+	ReplacedSilent     = "silent"          // the queue has messages but none arrives
 	ReplacedManagement = "management_link" // renewals or settlements fail
-	ReplacedNoAnswer   = "no_answer"       // the queue cannot be looked at through it
+	ReplacedNoAnswer   = "no_answer"       // peeks fail
 )

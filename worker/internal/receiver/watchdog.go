@@ -13,7 +13,7 @@ import (
 const (
 	// peekTimeout limits a peek that has to connect first.
 	peekTimeout = 20 * time.Second
-	// recheckAfter is the time that a waiting message gets to arrive after all.
+	// recheckAfter is the receive timeout after a peek has found a waiting message.
 	recheckAfter = 5 * time.Second
 	// waitingAfter is how long every peek must show waiting messages before the receiver is
 	// replaced. A shorter wait more likely means a slow handler on another replica.
@@ -28,8 +28,8 @@ const (
 type peekResult struct {
 	// failed is true if the peek failed twice.
 	failed bool
-	// waiting is the sequence number of the first message that waits and is not ours; 0 when none
-	// does.
+	// waiting is the sequence number of the first active message that this worker does not hold, or
+	// 0.
 	waiting int64
 	// deliveries is that message's delivery count, as reported by the broker.
 	deliveries uint32
@@ -37,18 +37,18 @@ type peekResult struct {
 
 // suspicion holds the watchdog's observations since a message last arrived.
 type suspicion struct {
-	sequence   int64     // the waiting message that was seen first
-	deliveries uint32    // as often delivered
-	since      time.Time // and when
-	replaced   int       // receivers given up
-	next       time.Time // when another may be
+	sequence   int64     // the waiting message
+	deliveries uint32    // its delivery count
+	since      time.Time // when it was first seen with that count
+	replaced   int       // number of replacements so far
+	next       time.Time // earliest time of the next replacement
 }
 
 // A finding is the action to take on a silent receiver.
 type finding struct {
-	replace     string // why the receiver is to be given up, or ""
-	stalled     bool   // not ready: messages wait and none arrives
-	unreachable bool   // not ready: the broker does not answer
+	replace     string // the reason to replace the receiver, or ""
+	stalled     bool   // the queue has messages but none arrives
+	unreachable bool   // the broker does not respond
 }
 
 // judge adds a peekResult, confirmed by a second peek, to the suspicion. It is a pure function. A
@@ -110,7 +110,7 @@ func (r *Receiver) silence(ctx context.Context, l *Link) {
 		return
 	}
 	if seen.waiting != 0 && !r.recheck {
-		r.recheck = true // it may have come this moment, so the next call waits only a little
+		r.recheck = true // it may have just been enqueued, so try a short receive call first
 		return
 	}
 
@@ -141,8 +141,8 @@ func (r *Receiver) silence(ctx context.Context, l *Link) {
 	}
 }
 
-// stalledAfter is how long the message that was seen may wait. Another replica may hold it for a
-// handler that asked for a later retry, at each delivery for twice as long.
+// stalledAfter returns how long a message may wait before the receiver counts as stalled. It
+// includes the time for which another replica may hold the message for a retry.
 func (r *Receiver) stalledAfter(seen peekResult) time.Duration {
 	return r.config.NotReceiving + r.config.HoldFor(seen.deliveries)
 }

@@ -7,17 +7,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSuspicionOfASilentReceiver(t *testing.T) {
+func TestSuspicion_Judge(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	at := func(minutes int) time.Time { return start.Add(time.Duration(minutes) * time.Minute) }
 	const stalled = 4 * time.Minute
+
 	t.Run("an empty queue clears it", func(t *testing.T) {
 		s, f := suspicion{sequence: 7, since: start, replaced: 3}.judge(at(10), peekResult{}, stalled)
 		require.Equal(t, suspicion{}, s)
 		require.Equal(t, finding{}, f)
 	})
 
-	t.Run("a waiting message replaces the receiver at growing intervals and is deafness in the end", func(t *testing.T) {
+	t.Run("a waiting message causes replacements with backoff, then a stall", func(t *testing.T) {
 		var s suspicion
 		var f finding
 		var replaced []int
@@ -31,7 +32,7 @@ func TestSuspicionOfASilentReceiver(t *testing.T) {
 		require.Equal(t, []int{1, 2, 4, 8, 16, 31, 46}, replaced)
 	})
 
-	t.Run("a message that is with a slow handler of another replica for less than a minute replaces nothing", func(t *testing.T) {
+	t.Run("a wait under a minute is tolerated", func(t *testing.T) {
 		var s suspicion
 		var f finding
 		for second := range 59 {
@@ -40,13 +41,13 @@ func TestSuspicionOfASilentReceiver(t *testing.T) {
 		}
 	})
 
-	t.Run("messages that wait at every look replace the receiver, although others take them", func(t *testing.T) {
+	t.Run("a moving backlog still replaces the receiver", func(t *testing.T) {
 		s, _ := suspicion{}.judge(at(0), peekResult{waiting: 7}, stalled)
 		_, f := s.judge(at(1), peekResult{waiting: 8}, stalled)
 		require.Equal(t, finding{replace: ReplacedSilent}, f)
 	})
 
-	t.Run("messages that others take are no deafness", func(t *testing.T) {
+	t.Run("a moving backlog is not a stall", func(t *testing.T) {
 		var s suspicion
 		var f finding
 		for minute := range 60 {
@@ -55,7 +56,7 @@ func TestSuspicionOfASilentReceiver(t *testing.T) {
 		}
 	})
 
-	t.Run("a message that is delivered again and again is no deafness", func(t *testing.T) {
+	t.Run("a rising delivery count is not a stall", func(t *testing.T) {
 		var s suspicion
 		var f finding
 		for minute := range 60 {
@@ -64,7 +65,7 @@ func TestSuspicionOfASilentReceiver(t *testing.T) {
 		}
 	})
 
-	t.Run("a queue that does not answer replaces the receiver", func(t *testing.T) {
+	t.Run("a failed peek replaces the receiver", func(t *testing.T) {
 		s, f := suspicion{sequence: 7, since: start}.judge(at(1), peekResult{failed: true}, stalled)
 		require.Equal(t, finding{replace: ReplacedNoAnswer, unreachable: true}, f)
 		require.Equal(t, int64(7), s.sequence)

@@ -1,5 +1,5 @@
-// Package supervise bounds calls from outside: of a handler, a store or a client library that may
-// ignore its context, panic, or never return.
+// Package supervise enforces timeouts on calls that may ignore their context, panic or never
+// return, such as handlers, stores and client libraries.
 package supervise
 
 import (
@@ -13,16 +13,15 @@ import (
 // ErrStuck matches any [StuckError].
 var ErrStuck = errors.New("worker: call did not return after its context ended")
 
-// A StuckError is returned instead of the result of a call that did not return in time although its
-// context had ended.
+// A StuckError reports a call that was still running at the end of its grace period.
 type StuckError struct {
-	// Returned is closed when the call has returned after all.
+	// Returned is closed if the call eventually returns.
 	Returned <-chan struct{}
 }
 
 func (e *StuckError) Error() string { return ErrStuck.Error() }
 
-// Is makes every StuckError an ErrStuck.
+// Is reports whether target is [ErrStuck].
 func (e *StuckError) Is(target error) bool { return target == ErrStuck }
 
 // Stuck returns a channel that is closed when the stuck call behind err returns, or nil for other
@@ -47,12 +46,12 @@ func Closed(c <-chan struct{}) bool {
 // A PanicError is a recovered panic.
 type PanicError struct {
 	Value any
-	Trace []byte // the stack; it holds no values of the message
+	Trace []byte // the stack trace, which contains no message data
 }
 
 func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v", e.Value) }
 
-// Stack is the stack of the panic behind err, or "".
+// Stack returns the stack trace if err wraps a [PanicError], or "".
 func Stack(err error) string {
 	if e, ok := errors.AsType[*PanicError](err); ok {
 		return string(e.Trace)
@@ -75,17 +74,17 @@ func Call[T any](
 	f func(context.Context) (T, error),
 	late func(T, error),
 ) (T, error) {
-	done := make(chan result[T], 1) // takes the one answer, so that the call never waits for its caller
+	done := make(chan result[T], 1) // buffered, so that f's goroutine never blocks
 	p.Go(func() {
-		a := result[T]{
-			err: &PanicError{Value: "runtime.Goexit was called"},
-		} // as testing.T.FailNow does, after which only what is deferred runs
+		// This error remains if f calls runtime.Goexit, as testing.T.FailNow does.
+		a := result[T]{err: &PanicError{Value: "runtime.Goexit was called"}}
 		defer func() {
 			if v := recover(); v != nil {
 				a.err = &PanicError{Value: v, Trace: debug.Stack()}
 			}
 			done <- a
 		}()
+
 		a.value, a.err = f(ctx)
 	})
 
@@ -107,7 +106,9 @@ func Call[T any](
 	returned := make(chan struct{})
 	go func() {
 		defer close(returned)
-		if a := <-done; late != nil {
+
+		a := <-done
+		if late != nil {
 			late(a.value, a.err)
 		}
 	}()
@@ -122,15 +123,15 @@ func Do(ctx context.Context, p *Pool, grace time.Duration, f func(context.Contex
 	return err
 }
 
-// A Pool runs functions in goroutines that it keeps for the next ones. A call of a store goes deep,
-// and a new goroutine has to grow its stack each time. It is safe for concurrent use. A nil *Pool
-// starts a goroutine for each function.
+// A Pool reuses goroutines, because store calls need deep stacks that a new goroutine would have to
+// grow each time. It has no size limit and is safe for concurrent use. A nil *Pool starts a
+// goroutine for each function.
 type Pool struct {
-	work   chan func() // taken by a goroutine that is idle
+	work   chan func() // idle goroutines receive from it
 	closed chan struct{}
 }
 
-// NewPool returns a pool without goroutines.
+// NewPool returns an empty pool.
 func NewPool() *Pool { return &Pool{work: make(chan func()), closed: make(chan struct{})} }
 
 // Go runs f on a separate goroutine immediately.
@@ -139,6 +140,7 @@ func (p *Pool) Go(f func()) {
 		go f()
 		return
 	}
+
 	select {
 	case p.work <- f:
 	default:
@@ -157,5 +159,5 @@ func (p *Pool) serve(f func()) {
 	}
 }
 
-// Close ends the goroutines that are idle, and each other when its function has returned.
+// Close stops the idle goroutines. Busy ones stop when their function returns.
 func (p *Pool) Close() { close(p.closed) }

@@ -224,7 +224,7 @@ func (l *List) Adopt(m Message, grace time.Duration) {
 	l.reviewLocked(l.scheduleLocked(m, max(time.Until(m.Due), 0)+grace))
 }
 
-// scheduleLocked returns nil if the list is full.
+// scheduleLocked marks m as deferred and starts its timer. It returns nil if the list is full.
 func (l *List) scheduleLocked(m Message, after time.Duration) *entry {
 	e := l.entryLocked(m.Sequence)
 	e.Message = m

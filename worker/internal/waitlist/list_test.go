@@ -28,7 +28,7 @@ func failure(l *List, sequence int64, blame Blame) Note {
 	return Note{Sequence: sequence, Due: now.Add(time.Hour), FirstFailure: now, LastFailure: now, Blame: blame}
 }
 
-func TestList_OnlyALaterRunEndsAnOutage(t *testing.T) {
+func TestList_OnlyLaterRunEndsOutage(t *testing.T) {
 	withList(t, func(t *testing.T, l *List) {
 		earlier := l.Now()
 		l.Failed(failure(l, 1, Undecided))
@@ -57,7 +57,7 @@ func TestList_ProbeHasMostDeliveriesLeft(t *testing.T) {
 	})
 }
 
-func TestList_AdoptsAChangedDueTimeAndReportsOverdue(t *testing.T) {
+func TestList_AdoptUpdatesDueTime(t *testing.T) {
 	withList(t, func(t *testing.T, l *List) {
 		m := Message{Note: failure(l, 1, Poison)}
 		l.Schedule(m)
@@ -73,7 +73,7 @@ func TestList_AdoptsAChangedDueTimeAndReportsOverdue(t *testing.T) {
 	})
 }
 
-func TestList_PruneKeepsWhatTheScanFound(t *testing.T) {
+func TestList_PruneKeepsScannedMessages(t *testing.T) {
 	withList(t, func(t *testing.T, l *List) {
 		found := Message{Note: failure(l, 1, Poison)}
 		l.Schedule(found)

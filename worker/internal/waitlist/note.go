@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// A Blame says whether a handler's error is attributed to the message or to an outage.
+// A Blame attributes a handler's error to the message or to an outage.
 type Blame string
 
-// The zero Blame is for failures that say nothing about an outage, such as a panic.
+// The zero Blame is for failures that are no evidence of an outage, such as a panic.
 const (
 	// Undecided means that nothing has committed on the route since the message first failed.
 	Undecided Blame = "undecided"

@@ -3,8 +3,8 @@ package waitlist
 import "time"
 
 const (
-	// Patience is how long an outage that no handler has stated keeps a message from counting as
-	// poison.
+	// Patience is how long a suspected outage keeps a message from counting as poison. An outage
+	// that the handler reported has no such limit.
 	Patience = 24 * time.Hour
 	// costlyProbeWait is the wait between probes when each failure leaves a claim to an operator.
 	costlyProbeWait = 5 * time.Minute
@@ -29,7 +29,7 @@ type group struct {
 	// doubts counts failures that were dead-lettered with a claim in doubt.
 	doubts int
 
-	timer      *time.Timer // of the next probe; nil unless there is an outage
+	timer      *time.Timer // starts the next probe; nil unless there is an outage
 	since      time.Time
 	probes     int
 	nextRecall time.Time // when another deferred message may become a probe
@@ -148,7 +148,8 @@ func (l *List) endIfEmptyLocked(g *group) {
 	delete(l.groups, g.scope)
 }
 
-// Succeeded records that a run which began at the given time proved s to work.
+// Succeeded records a successful run in scope s. It takes the run's start time, because a run that
+// began before a failure is no evidence of recovery.
 func (l *List) Succeeded(s Scope, began time.Time) {
 	l.mu.Lock()
 	defer l.unlock()

@@ -30,8 +30,9 @@ type ManifestConfig struct {
 	PreviousPartitions []admission.PartitionSource
 }
 
-// A ManifestStore is a [Store] that can hold the consumer manifest: a log of immutable JSON objects,
-// numbered from 1, that never expire. A store that wraps another must forward these methods.
+// A ManifestStore is a [Store] that can hold the consumer manifest: a log of immutable JSON
+// objects, numbered from 1, that never expire. A store that wraps another must forward these
+// methods.
 type ManifestStore interface {
 	// ReadManifest returns entry n, or nil if it does not exist. It sees every completed create.
 	ReadManifest(ctx context.Context, n int) ([]byte, error)

@@ -36,11 +36,11 @@ type Outbox interface {
 	// Pending returns the outbox of a document ID, or [ErrNotFound] if everything was sent.
 	Pending(ctx context.Context, partition, documentID string) (Unsent, error)
 	// Overdue returns up to limit wanted outboxes that have not been written for the idle time, by
-	// the store's clock. It omits those kept only for [Unsent.Replay]. It may return partial results
-	// with an error. A large store may search one part per call.
+	// the store's clock. It omits those kept only for [Unsent.Replay]. It may return partial
+	// results with an error. A large store may search one part per call.
 	Overdue(ctx context.Context, idle time.Duration, limit int, wanted func(Unsent) bool) ([]Unsent, error)
-	// TakeUp counts an attempt and resets the idle time, which keeps other relays away. It returns a
-	// [StateMovedError] if the outbox was changed or removed since it was read.
+	// TakeUp counts an attempt and resets the idle time, which keeps other relays away. It returns
+	// a [StateMovedError] if the outbox was changed or removed since it was read.
 	TakeUp(ctx context.Context, u Unsent) (Unsent, error)
 	// Sent records that every message except [Unsent.Left] was sent. If any are left, the outbox
 	// stays (or again becomes) due and keeps [Unsent.LastError]. Sent is idempotent.
@@ -50,8 +50,8 @@ type Outbox interface {
 // OutboxScanner is an optional interface of an [Outbox] that lets the relay stream a backlog in one
 // pass instead of calling Overdue repeatedly.
 type OutboxScanner interface {
-	// ScanOutboxes yields every unsent outbox once, in any order, with [Unsent.Idle] set. If part of
-	// the store cannot be read, it yields the rest and then one error. It bounds the duration of
+	// ScanOutboxes yields every unsent outbox once, in any order, with [Unsent.Idle] set. If part
+	// of the store cannot be read, it yields the rest and then one error. It bounds the duration of
 	// its own requests.
 	ScanOutboxes(ctx context.Context) iter.Seq2[Unsent, error]
 }
@@ -180,8 +180,8 @@ func (p *Pipeline) resend(ctx context.Context, r *progress) (*Unsent, error) {
 	return &sent, err
 }
 
-// sendOutbox sends an outbox. After a failure it stores the cause and the remaining messages, so healthy
-// destinations do not get another copy with every retry.
+// sendOutbox sends an outbox. After a failure it stores the cause and the remaining messages, so
+// healthy destinations do not get another copy with every retry.
 func (p *Pipeline) sendOutbox(ctx context.Context, u Unsent) error {
 	if p.dispatcher.wasSent(u) {
 		return nil

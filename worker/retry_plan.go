@@ -46,7 +46,8 @@ func (w *Worker) plan(d *delivery, r *progress, try int) (action, time.Duration)
 	// A new process tests the store with the message at the head of the queue, so a restart loop
 	// would use up that message's deliveries. Leaving it locked makes the next process take
 	// another.
-	if a == abandon && f.stopping && w.lowOnDeliveries(f.deliveries) && (f.cause == CauseUnavailable || f.cause == CauseStopped) {
+	interrupted := f.cause == CauseUnavailable || f.cause == CauseStopped
+	if a == abandon && f.stopping && interrupted && w.lowOnDeliveries(f.deliveries) {
 		a = leave
 	}
 

@@ -89,8 +89,8 @@ func ByNServiceBusType(m Message) string {
 	return TypeList(dotNetNames(header)...)
 }
 
-// ByMassTransitType uses the MT-MessageType header of a raw JSON message, or else the messageType of
-// a MassTransit envelope. Register handlers by URN, such as "urn:message:Shop:OrderPlaced".
+// ByMassTransitType uses the MT-MessageType header of a raw JSON message, or else the messageType
+// of a MassTransit envelope. Register handlers by URN, such as "urn:message:Shop:OrderPlaced".
 func ByMassTransitType(m Message) string {
 	header := ByProperty("MT-MessageType")(m)
 	if header == "" {

@@ -291,7 +291,8 @@ func (w *Worker) settleInSession(ctx context.Context, d *delivery, a action, not
 		note.properties[PropertyStopsSession] = "true"
 	}
 
-	switch receiver.FaultOf(w.settleOnce(ctx, d.session, d.message, a, note, min(w.settleTime(d), receiver.AttemptTimeout))) {
+	err := w.settleOnce(ctx, d.session, d.message, a, note, min(w.settleTime(d), receiver.AttemptTimeout))
+	switch receiver.FaultOf(err) {
 	case brokerfault.None:
 		return settleDone
 	case brokerfault.LockLost:

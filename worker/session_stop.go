@@ -13,7 +13,8 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
-// PropertyStopsSession is "true" on a dead letter that stops its session. See [Config.StopSessions].
+// PropertyStopsSession is "true" on a dead letter that stops its session. See
+// [Config.StopSessions].
 const PropertyStopsSession = "orderworker-stops-session"
 
 // A sessionMark manages the session state for [Config.StopSessions] and

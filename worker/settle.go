@@ -75,7 +75,13 @@ func (w *Worker) settle(ctx context.Context, d *delivery, a action, note deadLet
 
 // settleByToken is the second phase. ambiguous is true if the first may have taken effect. A lost
 // lock then proves nothing, because a settled message has no lock either.
-func (w *Worker) settleByToken(ctx context.Context, d *delivery, a action, note deadLetterNote, ambiguous bool) settlement {
+func (w *Worker) settleByToken(
+	ctx context.Context,
+	d *delivery,
+	a action,
+	note deadLetterNote,
+	ambiguous bool,
+) settlement {
 	pause := backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * time.Second}
 
 	for try := 0; a == complete || try < maxSettleTries; try++ {

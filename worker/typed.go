@@ -12,8 +12,8 @@ import (
 )
 
 // Typed returns a handler that decodes the body with encoding/json and calls handle. A body that
-// does not fit T is rejected with [reason.InvalidBody]. Unknown members are ignored and missing ones
-// are zero, so handle must check the fields that it requires.
+// does not fit T is rejected with [reason.InvalidBody]. Unknown members are ignored and missing
+// ones are zero, so handle must check the fields that it requires.
 func Typed[T any](handle func(ctx context.Context, m Message, body T) (Effects, error)) Handler {
 	return HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
 		var body T
@@ -73,9 +73,9 @@ func Load[T any](ctx context.Context, m Message, id string) (*Doc[T], error) {
 // fills in id and partition key fields that are zero.
 //
 // Only edited members are written, so those that T does not declare are preserved at any depth,
-// unless the value that contains them is removed. An edited array element is recognised by the first
-// field of its struct: make that its identifier. If an element with undeclared members disappears
-// while an unrecognised one appears, or Value cannot be encoded, the message fails with
+// unless the value that contains them is removed. An edited array element is recognised by the
+// first field of its struct: make that its identifier. If an element with undeclared members
+// disappears while an unrecognised one appears, or Value cannot be encoded, the message fails with
 // [reason.InvalidEffects] and nothing is stored.
 func (d *Doc[T]) Save() Change {
 	content, err := d.encode()

@@ -55,7 +55,8 @@ func (d *Decoded) unwrap(o Options) *reason.Refusal {
 		)
 	}
 
-	d.Bytes, d.Unwrapped = inner, true
+	d.Bytes = inner
+	d.Unwrapped = true
 	return nil
 }
 

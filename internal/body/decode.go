@@ -132,11 +132,10 @@ func section(m *azservicebus.ReceivedMessage) ([]byte, *reason.Refusal) {
 		return m.Body, nil
 	}
 
-	return nil, reason.Refuse(
-		reason.UnsupportedBody,
-		"The body has the AMQP type %s. Only data sections and string or binary values are supported. The sender must send its content as one data section.",
-		kind,
-	)
+	return nil, reason.Refuse(reason.UnsupportedBody,
+		"The body has the AMQP type %s. Only data sections and string or binary values are supported. The "+
+			"sender must send its content as one data section.",
+		kind)
 }
 
 // encodings returns the declared content encodings: the Content-Encoding application property (in

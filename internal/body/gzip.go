@@ -68,12 +68,10 @@ func (d *Decoded) decompress(labels []any, o Options) *reason.Refusal {
 
 	content, err := gunzip(d.Bytes, o.MaxBytes)
 	if err != nil {
-		return reason.Refuse(
-			reason.InvalidCompression,
-			"The body is declared as gzip, but its %d bytes are not a valid gzip stream%s. The sender must correct the body or the content encoding.",
-			len(d.Bytes),
-			gzipHint(d.Bytes),
-		)
+		return reason.Refuse(reason.InvalidCompression,
+			"The body is declared as gzip, but its %d bytes are not a valid gzip stream%s. The sender must "+
+				"correct the body or the content encoding.",
+			len(d.Bytes), gzipHint(d.Bytes))
 	}
 	if len(content) > o.MaxBytes {
 		return reason.Refuse(
@@ -85,7 +83,8 @@ func (d *Decoded) decompress(labels []any, o Options) *reason.Refusal {
 		)
 	}
 
-	d.Bytes, d.Gunzipped = content, true
+	d.Bytes = content
+	d.Gunzipped = true
 	return nil
 }
 

@@ -27,9 +27,20 @@ func TypeName(v any) string {
 	}
 
 	name, ok := map[reflect.Kind]string{
-		reflect.Bool: "boolean", reflect.Int8: "byte", reflect.Int16: "short", reflect.Int32: "int", reflect.Int64: "long",
-		reflect.Uint8: "ubyte", reflect.Uint16: "ushort", reflect.Uint32: "uint", reflect.Uint64: "ulong",
-		reflect.Float32: "float", reflect.Float64: "double", reflect.Map: "map", reflect.Slice: "array", reflect.Array: "array",
+		reflect.Bool:    "boolean",
+		reflect.Int8:    "byte",
+		reflect.Int16:   "short",
+		reflect.Int32:   "int",
+		reflect.Int64:   "long",
+		reflect.Uint8:   "ubyte",
+		reflect.Uint16:  "ushort",
+		reflect.Uint32:  "uint",
+		reflect.Uint64:  "ulong",
+		reflect.Float32: "float",
+		reflect.Float64: "double",
+		reflect.Map:     "map",
+		reflect.Slice:   "array",
+		reflect.Array:   "array",
 	}[reflect.TypeOf(v).Kind()]
 	if !ok {
 		return reflect.TypeOf(v).String()

@@ -32,7 +32,8 @@ func notUTF8(text []byte, gunzipped bool) *reason.Refusal {
 	case form == "gzip":
 		hint = "It looks like gzip: the sender must set the application property Content-Encoding to gzip"
 	case form != "":
-		hint = "It looks like " + form + ": the sender must send text, or gzip with the application property Content-Encoding"
+		hint = "It looks like " + form +
+			": the sender must send text, or gzip with the application property Content-Encoding"
 	}
 
 	return reason.Refuse(reason.InvalidUTF8, "The body is not UTF-8 text (offset %d of %d). %s.",
@@ -42,7 +43,8 @@ func notUTF8(text []byte, gunzipped bool) *reason.Refusal {
 // sniffFormat names the format that data's first bytes indicate, or returns "".
 func sniffFormat(data []byte) string {
 	for _, format := range []struct{ name, begins string }{
-		{"gzip", "\x1f\x8b"}, {"gzip in base64", "H4sI"}, {"zlib", "\x78\x01"}, {"zlib", "\x78\x9c"}, {"zlib", "\x78\xda"},
+		{"gzip", "\x1f\x8b"}, {"gzip in base64", "H4sI"}, {"zlib", "\x78\x01"}, {"zlib", "\x78\x9c"},
+		{"zlib", "\x78\xda"},
 		{"zstd", "\x28\xb5\x2f\xfd"}, {"a serialised Java object", "\xac\xed\x00\x05"},
 	} {
 		if bytes.HasPrefix(data, []byte(format.begins)) {
@@ -72,10 +74,13 @@ func wideEncoding(text []byte) string {
 	}
 
 	for _, encoding := range []struct{ begins, name string }{
-		{"FE00", "UTF-32 (little endian, with a byte order mark)"}, {"00EF", "UTF-32 (big endian, with a byte order mark)"},
+		{"FE00", "UTF-32 (little endian, with a byte order mark)"},
+		{"00EF", "UTF-32 (big endian, with a byte order mark)"},
 		{"FE", "UTF-16 (little endian, with a byte order mark)"}, {"EF", "UTF-16 (big endian, with a byte order mark)"},
-		{"a000", "UTF-32 (little endian, without a byte order mark)"}, {"000a", "UTF-32 (big endian, without a byte order mark)"},
-		{"a0", "UTF-16 (little endian, without a byte order mark)"}, {"0a", "UTF-16 (big endian, without a byte order mark)"},
+		{"a000", "UTF-32 (little endian, without a byte order mark)"},
+		{"000a", "UTF-32 (big endian, without a byte order mark)"},
+		{"a0", "UTF-16 (little endian, without a byte order mark)"},
+		{"0a", "UTF-16 (big endian, without a byte order mark)"},
 	} {
 		if strings.HasPrefix(prefix, encoding.begins) {
 			return encoding.name

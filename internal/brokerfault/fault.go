@@ -30,27 +30,34 @@ const (
 func (f Fault) Advice() string {
 	switch f {
 	case NoToken:
-		return "cannot acquire a token. Check that an identity is assigned and can sign in; queue roles and namespace network rules are not the cause"
+		return "cannot acquire a token. Check that an identity is assigned and can sign in; queue roles and " +
+			"namespace network rules are not the cause"
 	case Unauthorized:
-		return "access to the queue is denied. Assign the identity the role Azure Service Bus Data Receiver on it (this can take minutes to propagate), and check that the namespace firewall or private endpoint allows this address"
+		return "access to the queue is denied. Assign the identity the role Azure Service Bus Data Receiver on it " +
+			"(this can take minutes to propagate), and check that the namespace firewall or private endpoint " +
+			"allows this address"
 	case NotFound:
-		return "there is no such queue or subscription. Create it, or correct its name or the namespace; a running worker resumes automatically"
+		return "there is no such queue or subscription. Create it, or correct its name or the namespace; a " +
+			"running worker resumes automatically"
 	case Disabled:
 		return "the queue is disabled. Set its status to Active"
 	case NotAllowed:
-		return "the queue rejects this receiver. Set SERVICEBUS_SESSIONS=true if, and only if, it requires sessions. Topics and auto-forwarding queues cannot be received from"
+		return "the queue rejects this receiver. Set SERVICEBUS_SESSIONS=true if, and only if, it requires " +
+			"sessions. Topics and auto-forwarding queues cannot be received from"
 	case Quota:
 		return "a namespace quota is exceeded. Check for accumulated dead letters and leaked receivers"
 	case Throttled:
 		return "the broker is throttling requests. The namespace may be too small for its load"
 	case Connection, Closed, Canceled:
-		return "the broker cannot be reached. Check its address, the network, firewall or private endpoint, and the status of the namespace"
+		return "the broker cannot be reached. Check its address, the network, firewall or private endpoint, and " +
+			"the status of the namespace"
 	case Broken:
 		return "the broker closed the connection. Check the namespace's health and metrics"
 	case Stuck:
 		return "a Service Bus SDK call hung. The call is abandoned and the connection is replaced"
 	case Panic:
-		return "the Service Bus SDK panicked on a message. Messages are received one at a time to isolate it until the broker dead-letters it"
+		return "the Service Bus SDK panicked on a message. Messages are received one at a time to isolate it " +
+			"until the broker dead-letters it"
 	}
 
 	return "the broker returned an unexpected error"
@@ -63,7 +70,8 @@ func (f Fault) OfMessage() bool { return f == NotAllowed || f == TooLarge }
 func (f Fault) SendingAdvice() string {
 	switch f {
 	case Unauthorized:
-		return "access is denied. Assign the identity the role Azure Service Bus Data Sender on it (this can take minutes to propagate), and check that the namespace firewall or private endpoint allows this address"
+		return "access is denied. Assign the identity the role Azure Service Bus Data Sender on it (this can take " +
+			"minutes to propagate), and check that the namespace firewall or private endpoint allows this address"
 	case NotFound:
 		return "there is no such queue or topic. Create it, or correct its name or the namespace"
 	case Disabled:
@@ -73,7 +81,8 @@ func (f Fault) SendingAdvice() string {
 	case Quota:
 		return "it is full, or a namespace quota is exceeded. Check its size, which includes dead letters"
 	case TooLarge:
-		return "the message exceeds its size limit. Send large content by reference, or set WORKER_MESSAGE_MAX_BYTES to that limit"
+		return "the message exceeds its size limit. Send large content by reference, or set " +
+			"WORKER_MESSAGE_MAX_BYTES to that limit"
 	}
 
 	return f.Advice()

@@ -25,7 +25,8 @@ func Said(err error) string {
 		return oneLine(strings.TrimSuffix(string(e.Condition)+": "+stripIDs(e.Description), ": "), maxResponse)
 	}
 	if e, ok := errors.AsType[rpcError](err); ok {
-		return oneLine(strings.TrimSuffix(fmt.Sprintf("%d: %s", e.RPCCode(), stripIDs(description(e))), ": "), maxResponse)
+		return oneLine(strings.TrimSuffix(fmt.Sprintf("%d: %s", e.RPCCode(), stripIDs(description(e))), ": "),
+			maxResponse)
 	}
 	return ""
 }

@@ -112,6 +112,7 @@ func (p Plan) Cost(prices Prices) (items []CostItem) {
 
 		return (max(idle, even+units*l.Hottest) + (partitions-1)*max(idle, even)) / 100
 	}
+
 	add("Cosmos DB autoscale", billed(l.Average), "100 RU/s", of.Autoscale100)
 
 	autoscale := &items[len(items)-1]

@@ -57,6 +57,7 @@ func PlanFor(l Load) Plan {
 		PerReplica: max(l.Slots, int(rate)),
 		StoredGB:   l.Average * l.Keep.Seconds() * l.StoredBytes() / gigabyte,
 	}
+
 	replicas, broker := count(l.Rate, rate*l.Fill), l.broker()
 	p.Namespaces = max(count(broker.Needs, broker.Holds*l.Fill),
 		count(float64(replicas)*l.connections(), connectionsPerNamespace))
@@ -70,7 +71,8 @@ func PlanFor(l Load) Plan {
 	p.planStore()
 	p.Needs = p.needs()
 	for i, n := range p.Needs {
-		p.Needs[i].Use, p.Needs[i].Full = n.Needs/(n.Holds*float64(n.Takes)), l.Rate*l.Fill*n.Holds/n.Needs
+		p.Needs[i].Use = n.Needs / (n.Holds * float64(n.Takes))
+		p.Needs[i].Full = l.Rate * l.Fill * n.Holds / n.Needs
 	}
 
 	limits := slices.DeleteFunc(slices.Clone(p.Needs),
@@ -91,6 +93,7 @@ func (l Load) broker() Need {
 			Of:       "a namespace",
 		}
 	}
+
 	return Need{
 		Resource: "broker operations",
 		Needs:    l.Rate * l.credits(),

@@ -26,6 +26,7 @@ func (p Plan) Write(w io.Writer) error {
 		days(l.Keep),
 		100*l.Fill,
 	)
+
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, "RESOURCE\tDEMAND\tCAPACITY\tCOUNT\tUSED\tRATE EACH")
 	for _, n := range p.Needs {

@@ -44,6 +44,7 @@ func Parse(text string) (ConnectionString, error) {
 		EntityPath: parts["entitypath"],
 		WebSockets: strings.EqualFold(parts["transporttype"], "AmqpWebSockets"),
 	}
+
 	c.Emulator, _ = strconv.ParseBool(parts["usedevelopmentemulator"])
 	u, err := url.Parse(parts["endpoint"])
 	if err != nil || u.Hostname() == "" || u.Scheme != "sb" {

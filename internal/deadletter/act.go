@@ -154,7 +154,8 @@ func (a *attempt) stored(err error, consequence string) bool {
 
 	a.setResult(Broken, consequence+": "+err.Error())
 	if down, ok := errors.AsType[*worker.UnavailableError](err); ok {
-		a.out.Result, a.out.RetryAfter = StoreDown, down.RetryAfter
+		a.out.Result = StoreDown
+		a.out.RetryAfter = down.RetryAfter
 	}
 	return false
 }
@@ -233,6 +234,7 @@ func (a *attempt) resolve(ctx context.Context) bool {
 	case result.Cause == worker.CauseUnavailable:
 		return a.setResult(StoreDown, detailOf(result))
 	}
+
 	return a.setResult(Rejected, "The message was not committed. "+detailOf(result))
 }
 
@@ -266,11 +268,16 @@ func (a *attempt) finish(ctx context.Context) {
 			Outdated:    "Its record is stored",
 			Resubmitted: "The copy is sent", Discarded: "The discard was recorded", Resolved: "The claim is resolved",
 		}[result]
+
 		where := "may still be there"
-		state, a.out.Result = Unknown, Uncertain
+		state = Unknown
+		a.out.Result = Uncertain
 		if left {
-			where, state, a.out.Result = "is still there", Failed, Broken
+			where = "is still there"
+			state = Failed
+			a.out.Result = Broken
 		}
+
 		a.out.Detail = fmt.Sprintf("%s, but the dead letter %s (%v). Repeat the action to remove it.",
 			done, where, err)
 	}

@@ -72,9 +72,11 @@ const interrupted = "it was interrupted"
 func (r *Reviewer) Apply(ctx context.Context, a Application) (Summary, error) {
 	run := r.newRun(a)
 	run.locks = newLocks(ctx, r.broker, r.settings.lock(), a.Command.LockLimit)
-	run.locks.strict, run.locks.wanted = r.settings.Forwarded, map[int64]bool{}
+	run.locks.strict = r.settings.Forwarded
+	run.locks.wanted = map[int64]bool{}
 	for _, s := range a.Steps {
-		run.steps[s.Sequence], run.locks.wanted[s.Sequence] = s, true
+		run.steps[s.Sequence] = s
+		run.locks.wanted[s.Sequence] = true
 	}
 
 	if err := run.awaitStore(ctx, run.loadFailures); err != nil {
@@ -86,7 +88,8 @@ func (r *Reviewer) Apply(ctx context.Context, a Application) (Summary, error) {
 		err = endErr
 	}
 	if ctx.Err() != nil {
-		run.summary.Stopped, err = interrupted, nil
+		run.summary.Stopped = interrupted
+		err = nil
 	}
 
 	return run.summary, err
@@ -139,6 +142,7 @@ func (r *Reviewer) newRun(a Application) *run {
 		steps:       map[int64]PlanStep{},
 		summary:     Summary{Steps: len(a.Steps), Counts: map[Result]int{}},
 	}
+
 	run.expected = map[string]bool{}
 	if c.Plan == "" {
 		run.Pace.MaxFailures = math.MaxInt        // try every message that the operator named
@@ -413,6 +417,7 @@ func (r *run) retryWhileUnavailable(ctx context.Context, action func() Outcome) 
 			return out.with(StoreDown,
 				fmt.Sprintf("The store was unavailable for %s. Try again later.", r.Command.Patience)), nil
 		}
+
 		r.reportPause(fmt.Sprintf("the store is unavailable; retrying in %s", wait.Round(time.Second)))
 		if !backoff.Sleep(ctx, wait) {
 			return out, ctx.Err()
@@ -451,6 +456,7 @@ func (r *run) report(out Outcome) {
 	if r.Outcome != nil {
 		r.Outcome(out)
 	}
+
 	r.progressLocked("")
 }
 
@@ -463,7 +469,8 @@ func (r *run) reportPause(why string) {
 func (r *run) progressLocked(paused string) {
 	if r.Progress != nil {
 		s := r.summary
-		s.Counts, s.Paused = maps.Clone(s.Counts), paused
+		s.Counts = maps.Clone(s.Counts)
+		s.Paused = paused
 		r.Progress(s)
 	}
 }

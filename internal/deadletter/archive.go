@@ -106,6 +106,7 @@ func (r *Reviewer) Discards(ctx context.Context, p Plan) iter.Seq2[*DeadLetter, 
 				wanted[step.Sequence] = true
 			}
 		}
+
 		if len(wanted) == 0 {
 			return
 		}
@@ -134,6 +135,7 @@ func (r *Reviewer) Discards(ctx context.Context, p Plan) iter.Seq2[*DeadLetter, 
 			if !yield(l, err) || err != nil {
 				return
 			}
+
 			delete(wanted, e.Sequence)
 		}
 	}

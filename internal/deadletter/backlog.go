@@ -58,7 +58,8 @@ func (q Queued) event(head, stop int64) Event {
 		e.Detail = fmt.Sprintf("Session %q is stopped until dead letter %d is resolved.", q.Session, stop)
 	case q.Deferred:
 		e.Stage = StageRetrying
-		e.Detail = fmt.Sprintf("Message %d is due for a retry at %s. %s", q.Sequence, formatTime(q.Retry.Due), q.Cause())
+		e.Detail = fmt.Sprintf("Message %d is due for a retry at %s. %s", q.Sequence, formatTime(q.Retry.Due),
+			q.Cause())
 	case q.Session != "" && head < q.Sequence:
 		e.Stage = StageBlocked
 		e.Detail = fmt.Sprintf("Message %d is behind message %d in session %q.", q.Sequence, head, q.Session)
@@ -127,5 +128,6 @@ func scan(ctx context.Context, peek peekFunc, limit int, visit func(*DeadLetter)
 	if partitioned {
 		return errors.New("peeking a partitioned entity can miss messages")
 	}
+
 	return nil
 }

@@ -104,6 +104,7 @@ func ParseResolution(as, outcome string) (Resolution, error) {
 	case !r.Done && outcome != "":
 		return r, errors.New("a call that was not done cannot have an outcome")
 	}
+
 	return r, nil
 }
 
@@ -201,7 +202,8 @@ type Outcome struct {
 }
 
 func (o Outcome) with(r Result, detail string) Outcome {
-	o.Result, o.Detail = r, detail
+	o.Result = r
+	o.Detail = detail
 	return o
 }
 

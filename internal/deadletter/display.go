@@ -73,7 +73,8 @@ func displayBody(kind string, limit int, content []byte) Body {
 	}
 
 	limit = min(limit, maxDump)
-	b.Binary, b.Cut = true, len(content) > limit
+	b.Binary = true
+	b.Cut = len(content) > limit
 	b.Text = dump(content[:min(len(content), limit)])
 	return b
 }
@@ -207,6 +208,7 @@ func (i Item) TableRow() []string {
 	if !l.EnqueuedAt.IsZero() {
 		enqueued = l.EnqueuedAt.UTC().Format(time.RFC3339)
 	}
+
 	id, _ := l.MessageID()
 	return []string{
 		strconv.FormatInt(l.Sequence, 10),

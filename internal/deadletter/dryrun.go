@@ -8,7 +8,8 @@ import (
 func (r *Reviewer) DryRun(ctx context.Context, a Application, yield func(Outcome)) error {
 	run, numbers := r.newRun(a), map[int64]bool{}
 	for _, s := range a.Steps {
-		run.steps[s.Sequence], numbers[s.Sequence] = s, true
+		run.steps[s.Sequence] = s
+		numbers[s.Sequence] = true
 	}
 
 	for item, err := range r.List(ctx, Filter{Sequences: numbers}) {

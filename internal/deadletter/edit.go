@@ -41,12 +41,14 @@ func (c Correction) Apply(original *DeadLetter) *DeadLetter {
 		}
 		maps.DeleteFunc(m.ApplicationProperties, func(name string, _ any) bool { return body.IsEncodingProperty(name) })
 	}
+
 	if c.MessageID != "" {
 		properties.MessageID = c.MessageID
 	}
 	if c.Subject != "" {
 		properties.Subject = &c.Subject
 	}
+
 	for name, value := range c.Properties {
 		m.ApplicationProperties[name] = value
 	}

@@ -50,6 +50,7 @@ func (f Filter) MatchesMessage(l *DeadLetter) bool {
 			return false
 		}
 	}
+
 	dated := !l.EnqueuedAt.IsZero()
 	return (len(f.Reasons) == 0 || slices.ContainsFunc(f.Reasons, l.hasReason)) &&
 		(f.Before.IsZero() || (dated && l.EnqueuedAt.Before(f.Before))) &&

@@ -179,6 +179,7 @@ func (r *Reviewer) examineAll(ctx context.Context, messages iter.Seq2[*DeadLette
 					return false
 				}
 			}
+
 			return true
 		}
 
@@ -193,6 +194,7 @@ func (r *Reviewer) examineAll(ctx context.Context, messages iter.Seq2[*DeadLette
 			if l.compressed() {
 				next.size += body.DefaultMaxBytes
 			}
+
 			work.Go(func() { next.item <- r.examineWithRetry(ctx, l) })
 			pending = append(pending, next)
 			pendingBytes += next.size

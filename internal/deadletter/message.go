@@ -158,6 +158,7 @@ func (l *DeadLetter) Received() *azservicebus.ReceivedMessage {
 		ReplyToSessionID:      p.ReplyToGroupID,
 		SessionID:             p.GroupID,
 	}
+
 	m.MessageID, _ = p.MessageID.(string)
 	if id, ok := p.CorrelationID.(string); ok {
 		m.CorrelationID = &id
@@ -197,14 +198,20 @@ func annotated(m *amqp.Message) *azservicebus.AMQPAnnotatedMessage {
 // fromAnnotated converts an imported message.
 func fromAnnotated(m *azservicebus.AMQPAnnotatedMessage) (*DeadLetter, error) {
 	encoded, err := (&amqp.Message{
-		ApplicationProperties: m.ApplicationProperties, Annotations: m.MessageAnnotations,
-		DeliveryAnnotations: m.DeliveryAnnotations, Footer: m.Footer,
-		Data: m.Body.Data, Sequence: m.Body.Sequence, Value: m.Body.Value,
-		Header: convertStruct[amqp.MessageHeader](m.Header), Properties: convertStruct[amqp.MessageProperties](m.Properties),
+		ApplicationProperties: m.ApplicationProperties,
+		Annotations:           m.MessageAnnotations,
+		DeliveryAnnotations:   m.DeliveryAnnotations,
+		Footer:                m.Footer,
+		Data:                  m.Body.Data,
+		Sequence:              m.Body.Sequence,
+		Value:                 m.Body.Value,
+		Header:                convertStruct[amqp.MessageHeader](m.Header),
+		Properties:            convertStruct[amqp.MessageProperties](m.Properties),
 	}).MarshalBinary()
 	if err != nil {
 		return nil, err
 	}
+
 	return Parse(encoded), nil
 }
 

@@ -37,7 +37,8 @@ func Notices(l *DeadLetter, s Settings, now time.Time) []Notice {
 		case until.IsZero(), !s.Duplicates.Known:
 			add(NoticeDropped, "A resubmitted copy may be dropped by duplicate detection: its window is not known.")
 		default:
-			add(NoticeDropped, "A resubmitted copy would be dropped by duplicate detection until %s.", formatTime(until))
+			add(NoticeDropped, "A resubmitted copy would be dropped by duplicate detection until %s.",
+				formatTime(until))
 		}
 	}
 

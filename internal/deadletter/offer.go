@@ -34,6 +34,7 @@ func Offers(l *DeadLetter, v Verdict, s Settings, c Choice, now time.Time) []Off
 	if v.First() == Resolve {
 		actions = append(actions, Resolve)
 	}
+
 	if at := slices.Index(actions, v.First()); at > 0 {
 		actions = slices.Insert(slices.Delete(actions, at, at+1), 0, v.First())
 	}
@@ -137,6 +138,7 @@ func (o Offer) restoring(v Verdict, s Settings) Offer {
 	case Edit:
 		o.Sentence = "Runs the handler on a corrected copy of the archived message."
 	}
+
 	return o
 }
 

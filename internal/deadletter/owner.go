@@ -120,6 +120,7 @@ func refuseOwner(a Action, l *DeadLetter, v Verdict, s Settings, c Choice) strin
 			"%s If it belongs to %s, add --accept-unknown-program. Otherwise use its own program's deadletter command.",
 			v.Doubt, s.Program)
 	}
+
 	return ""
 }
 

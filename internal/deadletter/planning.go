@@ -61,8 +61,10 @@ func (s *PlanSummary) add(c PlanCount) {
 	}
 
 	if at < 0 {
-		at, s.Counts = len(s.Counts), append(s.Counts, c)
+		at = len(s.Counts)
+		s.Counts = append(s.Counts, c)
 	}
+
 	s.Counts[at].Count++
 }
 
@@ -97,6 +99,7 @@ func (r *Reviewer) Plan(ctx context.Context, h PlanHeader, p Planning) (Plan, Pl
 		if leftOut == "" {
 			plan.Steps = append(plan.Steps, stepOf(item, action))
 		}
+
 		if p.Progress != nil {
 			p.Progress(s.Seen)
 		}
@@ -163,6 +166,7 @@ func (r *Reviewer) planned(p Planning, item Item, steps int) (Action, string) {
 		}
 		action = cmp.Or(action, Reprocess)
 	}
+
 	if action == "" {
 		action = item.Verdict.First()
 		switch kind := item.Verdict.Kind; {
@@ -198,6 +202,7 @@ func stepOf(item Item, action Action) PlanStep {
 	if document == id {
 		document = ""
 	}
+
 	return PlanStep{
 		DocumentID:  document,
 		Sequence:    item.DeadLetter.Sequence,

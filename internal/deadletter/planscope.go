@@ -46,6 +46,7 @@ func (h PlanHeader) checkScope(current Scope) error {
 		if m == nil {
 			return planFault("its settings cannot be read")
 		}
+
 		planned = Scope{
 			Key: m[1], Partition: m[2], Consumer: m[3],
 			Endpoint: m[4], Database: m[5], Container: m[6], Namespace: m[7],
@@ -58,6 +59,7 @@ func (h PlanHeader) checkScope(current Scope) error {
 			differences = append(differences, fmt.Sprintf("%s=%s (now %q)", name, Visible(was), is))
 		}
 	}
+
 	compare("WORKER_KEY", planned.Key, current.Key)
 	compare("WORKER_PARTITION", planned.Partition, current.Partition)
 	compare("WORKER_CONSUMER", planned.Consumer, current.Consumer)

@@ -39,7 +39,8 @@ func (r *run) findSent(ctx context.Context) (err error) {
 	q := Query{From: time.Now().Add(-resumeWindow), Queue: r.settings.Queue, State: Sent}
 	needed := false
 	for n, step := range r.steps {
-		needed, r.behind = needed || step.Action == Resubmit, max(r.behind, n+1)
+		needed = needed || step.Action == Resubmit
+		r.behind = max(r.behind, n+1)
 		if len(r.steps) == 1 {
 			q.MessageID = Clip(step.MessageID, maxJournalText)
 		}

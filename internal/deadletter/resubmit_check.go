@@ -30,7 +30,8 @@ func refuseResubmit(l *DeadLetter, v Verdict, s Settings, c Choice, now time.Tim
 	}
 	if s.Forwarded {
 		return "It was forwarded to " + s.Queue +
-			", and a copy would only be sent there again. Reprocess it in place, or export it and import it into its own queue."
+			", and a copy would only be sent there again. Reprocess it in place, or export it and import it into " +
+			"its own queue."
 	}
 
 	if topic := strings.Index(strings.ToLower(s.Queue), "/subscriptions/"); topic >= 0 {
@@ -82,6 +83,7 @@ func refuseDuplicate(l *DeadLetter, s Settings, now time.Time) string {
 				"Reprocess it in place, or set WORKER_DUPLICATE_DETECTION_WINDOW (0s if disabled).",
 			formatTime(until))
 	}
+
 	return fmt.Sprintf(
 		"Duplicate detection remembers this MessageId until %s and would silently drop the copy. Reprocess it "+
 			"in place.",

@@ -88,7 +88,8 @@ func appendProperties(out []byte, s wire.Section, p *amqp.MessageProperties, ttl
 		return append(out, s.Encoded...), nil
 	}
 	changed := *p
-	changed.AbsoluteExpiryTime, changed.CreationTime = nil, nil
+	changed.AbsoluteExpiryTime = nil
+	changed.CreationTime = nil
 	b, err := (&amqp.Message{Properties: &changed}).MarshalBinary()
 	return append(out, b...), err
 }
@@ -117,6 +118,7 @@ func deadLetterProperty(name string) bool {
 		worker.PropertyVersion:
 		return true
 	}
+
 	return false
 }
 

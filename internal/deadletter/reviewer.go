@@ -125,7 +125,8 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 	item.Verdict.Doubt = r.ownershipDoubt(ctx, l, stored)
 	item.parameters = result.Message.Fingerprint.Parameters
 	if result.Admitted {
-		item.Key, item.DocumentID = result.Message.Key.String(), result.Message.DocumentID
+		item.Key = result.Message.Key.String()
+		item.DocumentID = result.Message.DocumentID
 		item.Content = result.Message.Body
 		item.partition = result.Commit.PartitionKey()
 	}
@@ -167,7 +168,8 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 		return
 	}
 
-	item.Key, item.DocumentID = key.String(), key.DocumentID()
+	item.Key = key.String()
+	item.DocumentID = key.DocumentID()
 	v := &item.Verdict
 	switch {
 	case errors.Is(err, worker.ErrNotFound):

@@ -237,16 +237,10 @@ func (v Verdict) fill(text, doing string) string {
 		cause = "the record under its key cannot be read"
 	}
 
-	return strings.TrimSpace(strings.NewReplacer(
-		"{doing}", doing,
-		"{since}", since,
-		"{where}", v.where(),
+	return strings.TrimSpace(strings.NewReplacer("{doing}", doing, "{since}", since, "{where}", v.where(),
 		"{missing}", optional(": %s", strings.Join(v.MissingParts, ", ")),
-		"{program}", cmp.Or(v.Program, "another program"),
-		"{reason}", optional(" (%s)", v.Reason),
-		"{cause}", cause,
-		"{detail}", v.Detail,
-	).Replace(text))
+		"{program}", cmp.Or(v.Program, "another program"), "{reason}", optional(" (%s)", v.Reason), "{cause}", cause,
+		"{detail}", v.Detail).Replace(text))
 }
 
 // where names the first paths of a conflict.

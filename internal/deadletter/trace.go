@@ -214,6 +214,7 @@ func (s *search) searchQueues(ctx context.Context) {
 		}
 		return len(queued) < maxMatches
 	})
+
 	s.scanned("queue", err)
 
 	stops := map[string]int64{} // the dead letter that stops each session
@@ -234,8 +235,10 @@ func (s *search) searchQueues(ctx context.Context) {
 				DeadLetter: l.Sequence,
 			})
 		}
+
 		return len(s.trace.Events) < maxMatches
 	})
+
 	s.scanned("dead-letter queue", err)
 
 	for _, q := range queued {
@@ -268,6 +271,7 @@ func (s *search) searchJournal(ctx context.Context) {
 	if err != nil {
 		s.gap("The journal could not be read: %v", err)
 	}
+
 	if truncated {
 		s.gap("Only the newest %d journal entries are shown.", maxMatches)
 	}
@@ -366,6 +370,7 @@ func (s *search) addRecord(r worker.Record) {
 	if len(r.MissingParts) > 0 {
 		e.Detail += " Missing documents: " + strings.Join(r.MissingParts, ", ") + "."
 	}
+
 	s.add(e)
 }
 

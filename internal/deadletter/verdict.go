@@ -185,6 +185,7 @@ func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 	if v.ArrivedHash == "" && r.Admitted && r.Judgement != worker.Conflict {
 		v.ArrivedHash = r.Commit.Fingerprint.Hash
 	}
+
 	if e := r.Outcome.Existing; e != nil {
 		v.CommittedAt = e.CommittedAt
 		v.MissingParts = e.MissingParts
@@ -204,7 +205,8 @@ func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 	case NeverApplied:
 		switch {
 		case storedWhenDeadLettered(l):
-			v.Kind, v.Gone = KeyForgotten, true
+			v.Kind = KeyForgotten
+			v.Gone = true
 		case recordMayHaveExpired(l, s, now):
 			v.Kind = KeyForgotten
 		default:

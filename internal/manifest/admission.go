@@ -25,6 +25,7 @@ func IdentityOf(program string, c admission.Config) Identity {
 			i.Envelope = string(c.Envelope)
 		}
 	}
+
 	return i
 }
 

@@ -66,7 +66,8 @@ func (c content) readSequence(raw jsontext.Value) error {
 	rows, ok := v.([]any)
 	for _, row := range rows {
 		items, isRow := row.([]any)
-		c.of.Sequence, ok = append(c.of.Sequence, items), ok && isRow
+		c.of.Sequence = append(c.of.Sequence, items)
+		ok = ok && isRow
 	}
 	if err == nil && !ok {
 		err = errors.New("must be an array of arrays")

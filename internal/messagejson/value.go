@@ -168,6 +168,7 @@ func decodeNumber(name, text string) (any, error) {
 		float32(0),
 		float64(0),
 	}
+
 	i := slices.IndexFunc(numbers, func(n any) bool { return body.TypeName(n) == name })
 	if i < 0 {
 		return nil, fmt.Errorf("%q is not a supported AMQP type", name)

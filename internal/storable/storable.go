@@ -145,6 +145,7 @@ func IDProblem(id string) string {
 		strings.ContainsFunc(id, func(r rune) bool { return !unicode.IsPrint(r) }):
 		return "contains a character that must be escaped"
 	}
+
 	return ""
 }
 
@@ -212,17 +213,16 @@ func CheckPatch(c worker.Change) error {
 		if err != nil {
 			return HandlerFault("a patch of document %+q at %s whose value is not JSON: %v", c.ID, o.Path, err)
 		}
+
 		rounded, err := fingerprint.Inexact(value, maxDepth-contentLevel)
 		switch {
 		case err != nil:
 			return HandlerFault("a patch of document %+q at %s whose value cannot be stored: %v", c.ID, o.Path, err)
 		case len(rounded) > 0:
 			return HandlerFault(
-				"a patch of document %+q at %s with the number %s, which the store would round. Use a string, or replace the whole document",
-				c.ID,
-				o.Path,
-				rounded[0].Text,
-			)
+				"a patch of document %+q at %s with the number %s, which the store would round. Use a string, "+
+					"or replace the whole document",
+				c.ID, o.Path, rounded[0].Text)
 		}
 	}
 
@@ -236,13 +236,17 @@ func Reached(document []byte, v worker.Version) (bool, error) {
 	if !ok {
 		return false, nil
 	}
+
 	var stored *float64
 	if json.Unmarshal(raw, &stored) != nil || stored == nil {
 		return false, &worker.UncertainError{
 			Reason: reason.InvalidEffects,
-			Detail: fmt.Sprintf("Document %+q has a version at %s that is not a number, so it cannot be compared. Nothing was committed. Correct or remove the value, or fix the path in the handler, then reprocess this message.", v.Document, v.Path),
+			Detail: fmt.Sprintf("Document %+q has a version at %s that is not a number, so it cannot be compared. "+
+				"Nothing was committed. Correct or remove the value, or fix the path in the handler, then "+
+				"reprocess this message.", v.Document, v.Path),
 		}
 	}
+
 	return *stored >= float64(v.Value), nil
 }
 

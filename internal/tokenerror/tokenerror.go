@@ -8,7 +8,9 @@ import (
 )
 
 // Fix is the advice for a failure to acquire a token.
-const Fix = "Sign in with az login, or configure an identity: AZURE_CLIENT_ID for a managed identity, plus AZURE_TENANT_ID and AZURE_CLIENT_SECRET for a service principal. AZURE_TOKEN_CREDENTIALS selects the credential types to try"
+const Fix = "Sign in with az login, or configure an identity: AZURE_CLIENT_ID for a managed identity, plus " +
+	"AZURE_TENANT_ID and AZURE_CLIENT_SECRET for a service principal. AZURE_TOKEN_CREDENTIALS selects the " +
+	"credential types to try"
 
 // Is reports whether err is a failure to acquire a token. It checks the same marker method as the
 // Azure SDKs.

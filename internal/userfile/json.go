@@ -22,6 +22,7 @@ func JSON(r io.Reader) ([]byte, error) {
 	for c, ok := in.next(); ok; c, ok = in.next() {
 		text = append(text, c)
 	}
+
 	if err := in.failure(); err != nil {
 		return nil, err
 	}
@@ -67,6 +68,7 @@ func blankExtensions(text []byte) {
 				}
 			}
 		}
+
 		last = i
 	}
 }
@@ -87,5 +89,6 @@ func blankComment(text []byte) bool {
 			comment[i] = ' '
 		}
 	}
+
 	return comment != nil
 }

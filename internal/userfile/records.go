@@ -86,6 +86,7 @@ func readRecord(in *textReader, first byte, limit int) (Record, error) {
 		case '}':
 			depth--
 		}
+
 		if depth == 0 {
 			break
 		}

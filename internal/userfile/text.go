@@ -85,6 +85,7 @@ func (t *textReader) next() (byte, bool) {
 		t.line++
 		return '\n', true
 	}
+
 	return c, true
 }
 

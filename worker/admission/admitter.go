@@ -172,6 +172,7 @@ func (a *Admitter) notObject(content []byte) *reason.Refusal {
 				"or let the sender send the object itself.",
 		)
 	}
+
 	return reason.Refuse(reason.BodyNotObject,
 		"The body is JSON, but %s and not an object. The sender must send one object. "+
 			"To accept any JSON value, set WORKER_CONTENT=json.",
@@ -194,6 +195,7 @@ func selectContent(msg Message, r fingerprint.Parameters) (content, envelope []b
 		content, refusal = massTransitContent(msg, envelope)
 		return content, envelope, refusal
 	}
+
 	if refusal != nil || r.Part != fingerprint.PartData || binaryEvent(msg.ApplicationProperties) {
 		return content, content, refusal
 	}

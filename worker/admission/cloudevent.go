@@ -50,6 +50,7 @@ func (m Message) attribute(name string) (string, *reason.Refusal) {
 				name,
 			)
 		}
+
 		found = cmp.Or(found, s)
 	}
 

@@ -117,6 +117,7 @@ func (c Config) Validate() error {
 		fieldError("Body", c.Body.Validate()),
 		fieldError("Consumer", c.validateConsumer()),
 	}
+
 	fault := func(wrong bool, field, format string, args ...any) {
 		if wrong {
 			errs = append(errs, fieldError(field, fmt.Errorf("field "+field+" "+format, args...)))
@@ -128,7 +129,8 @@ func (c Config) Validate() error {
 	fault(binary && c.Content != Bytes, "Body.Binary", "is set by Content: use Content %q", Bytes)
 	fault(slices.ContainsFunc(c.Ignore, invisible), "Ignore", "%q %v", c.Ignore, errInvisible)
 	fault(slices.ContainsFunc(c.Only, invisible), "Only", "%q %v", c.Only, errInvisible)
-	fault(c.Envelope != NoEnvelope && c.Envelope != MassTransit, "Envelope", "%q is not none or masstransit", c.Envelope)
+	fault(c.Envelope != NoEnvelope && c.Envelope != MassTransit, "Envelope", "%q is not none or masstransit",
+		c.Envelope)
 	fault(c.Envelope == MassTransit && c.CloudEventData, "Envelope", "cannot be combined with CloudEventData")
 	if c.Content == Bytes {
 		fault(c.Envelope == MassTransit, "Envelope", "needs Content %q or %q", Object, JSON)

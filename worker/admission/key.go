@@ -111,11 +111,13 @@ func noMessageID(msg Message) *reason.Refusal {
 			body.TypeName(msg.rawIDs[0]),
 		)
 	}
+
 	hint := ""
 	if binaryEvent(msg.ApplicationProperties) || hasSpecVersion(msg.whole) {
 		hint = ". It is a CloudEvent, as Dapr sends them: with WORKER_KEY=cloudevents (in Go, FromCloudEvents) " +
 			"the source and id of the event are the key, and the message can be reprocessed"
 	}
+
 	return noKey(reason.MissingMessageID, "MessageId", "the message has no MessageId"+hint)
 }
 

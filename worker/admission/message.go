@@ -101,7 +101,8 @@ type StateReader interface {
 // unchanged, and it counts as a store failure.
 func (m Message) Read(ctx context.Context, id string) (State, error) {
 	if m.Reader == nil {
-		return State{}, errors.New("admission: the message has no Reader; set one when calling a handler outside a worker")
+		return State{}, errors.New(
+			"admission: the message has no Reader; set one when calling a handler outside a worker")
 	}
 	return m.Reader.Read(ctx, id)
 }

@@ -82,6 +82,7 @@ func (s PartitionSource) assign(m *azservicebus.ReceivedMessage, msg *Message) *
 	if len(partition) > maxPartitionBytes {
 		return s.missing(len(values)-1, fmt.Sprintf("all levels together exceed %d bytes", maxPartitionBytes))
 	}
+
 	msg.Partition = partition
 
 	return nil

@@ -27,6 +27,7 @@ func newCapacity(sys system) *cobra.Command {
 		Fill:        0.7,
 		WriteCharge: capacity.DefaultWriteCharge,
 	}
+
 	var prices, output string
 	c := &cobra.Command{
 		Use:   "capacity",
@@ -107,6 +108,7 @@ func writeCapacity(sys system, plan capacity.Plan, prices, output string) error 
 			ServerlessCost float64             `json:"serverlessCost,omitempty"`
 		}{plan, plan.Advice(), cost, serverless})
 	}
+
 	if err := plan.Write(sys.Stdout); err != nil {
 		return err
 	}

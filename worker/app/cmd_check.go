@@ -170,7 +170,8 @@ func (r *checkReport) checkProgram(ctx context.Context, sys system, store worker
 
 	r.config.program.Handler = env.handler
 	for _, p := range env.problems(ctx) {
-		r.addFinding(severityFault, "program", "The worker is not ready until this check passes.", "%s: %s", p.Part, p.Detail)
+		r.addFinding(severityFault, "program", "The worker is not ready until this check passes.", "%s: %s", p.Part,
+			p.Detail)
 	}
 
 	return env.stop
@@ -202,6 +203,7 @@ func (r *checkReport) checkSettings() {
 		"the partition is read from the body (%s): a message that reuses a key with another value there "+
 			"goes to another partition, where the conflict is not detected",
 		partition)
+
 	warn(r.config.program.Changes && partition.String() == "key" && !w.Sessions, "partition",
 		"Set WORKER_PARTITION to the documents' partition key, such as property:orderId.",
 		"the handler changes documents, but each message has a separate partition, so it can reach only "+
@@ -316,7 +318,8 @@ func (r *checkReport) checkQueue(messages []*azservicebus.ReceivedMessage, err e
 	}
 
 	if n := countAssigned(messages); n > 0 && c.keyIsMessageID() {
-		r.addFinding(severityWarning, "message ids", assignedFix+".", "%s, of %d peeked", assignedText(n), len(messages))
+		r.addFinding(severityWarning, "message ids", assignedFix+".", "%s, of %d peeked", assignedText(n),
+			len(messages))
 	}
 }
 

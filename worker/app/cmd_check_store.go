@@ -76,6 +76,7 @@ func (r *checkReport) checkPermissions(missing []cosmosstore.Permission) {
 			"commit, not in it. A handler that reads nothing is unaffected.")
 	}
 	if !sends && denied(cosmosstore.PermissionQuery) != "" {
-		r.addNote("This role cannot query. The dead-letter journal and worker.Query need executeQuery and readChangeFeed.")
+		r.addNote(
+			"This role cannot query. The dead-letter journal and worker.Query need executeQuery and readChangeFeed.")
 	}
 }

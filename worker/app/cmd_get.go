@@ -67,7 +67,8 @@ Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or
 	bind(c.Flags(), new(config).settings())
 	f.key.bind(c.Flags())
 	outputFlag(c, &f.output, "table", "json")
-	c.Flags().Var(intValue(&f.scanLimit, 0, maxIntSetting), "scan-limit", "messages to peek in each queue; 0 skips the queues")
+	c.Flags().Var(intValue(&f.scanLimit, 0, maxIntSetting), "scan-limit",
+		"messages to peek in each queue; 0 skips the queues")
 
 	return c
 }
@@ -133,6 +134,7 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string) e
 		c.writeTimeline(sys.Stdout, trace)
 		err = found.table(sys.Stdout)
 	}
+
 	if err != nil || !absent {
 		return err
 	}
@@ -277,9 +279,11 @@ func newGetOutput(id string, i cosmosstore.Inspection) getOutput {
 		Calls:          i.Calls,
 		Charge:         i.Charge,
 	}
+
 	for _, d := range i.Documents {
 		s.Documents = append(s.Documents, storedDocument{d.ID, d.Name, d.Type, d.ModifiedAt, d.Content, d.Body})
 	}
+
 	return s
 }
 
@@ -363,7 +367,8 @@ func (k keyFlags) documentID(consumer, value string) (string, error) {
 		value = strings.ToLower(value)
 	}
 
-	k.Consumer, k.Value = consumer, value
+	k.Consumer = consumer
+	k.Value = value
 	if err := k.Validate(); err != nil {
 		return "", usageErrorf("invalid key: %w%s", err, map[identity.Kind]string{
 			identity.Ulong: ". Use an integer from 0 to 18446744073709551615, without leading zeros",

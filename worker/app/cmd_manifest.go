@@ -62,7 +62,8 @@ func writeManifest(out io.Writer, log manifest.Log) error {
 	for i, g := range log {
 		row := []any{i + 1}
 		for _, value := range []string{
-			formatTime(g.At), g.Source, g.Program, g.Consumer, g.Key, g.Partition, formatTime(g.OverlapUntil), g.Actor, g.Reason,
+			formatTime(g.At), g.Source, g.Program, g.Consumer, g.Key, g.Partition, formatTime(g.OverlapUntil), g.Actor,
+			g.Reason,
 		} {
 			row = append(row, cell(cmp.Or(value, "-"), 120))
 		}

@@ -100,6 +100,7 @@ Exit codes: 0 success (also for an empty list), 1 all or part of the store canno
 				for i, u := range found {
 					all[i] = newOutboxJSON(u, false)
 				}
+
 				return errors.Join(writeJSON(sys.Stdout, all), err)
 			})
 		},
@@ -234,7 +235,8 @@ func (r *review) searchOutbox(ctx context.Context, id string) (worker.Unsent, er
 	case len(found) == 0:
 		return worker.Unsent{}, worker.ErrNotFound
 	case len(found) > 1:
-		return worker.Unsent{}, usageErrorf("%s has outboxes in several partitions. Choose one with --partition-value", id)
+		return worker.Unsent{}, usageErrorf("%s has outboxes in several partitions. Choose one with --partition-value",
+			id)
 	}
 
 	return found[0], nil
@@ -277,6 +279,7 @@ Exit codes: 0 everything was sent, 1 something was not, 2 invalid settings or ar
 					return err
 				}
 				defer writeLimitNote(sys.Stdout, len(found), limit)
+
 				return errors.Join(r.sendOutboxes(ctx, sys.Stdout, found, execute, by), err)
 			})
 		},
@@ -362,6 +365,7 @@ Exit codes: 0 success, 1 failure, 2 invalid settings or arguments, 4 the key has
 				if err := r.discardOutbox(ctx, u, by); err != nil {
 					return err
 				}
+
 				fmt.Fprintln(sys.Stdout, "archived and discarded", describeOutbox(u))
 				return nil
 			})

@@ -49,8 +49,10 @@ func openRetries(c *cobra.Command, sys system) (retrySource, error) {
 		return nil, err
 	}
 	if cfg.worker.Sessions {
-		return nil, usageErrorf("sessions wait under a lock and are never deferred: run this next to a replica with --local")
+		return nil, usageErrorf(
+			"sessions wait under a lock and are never deferred: run this next to a replica with --local")
 	}
+
 	return queueRetries{cfg}, nil
 }
 
@@ -82,6 +84,7 @@ func newRetriesList(sys system) *cobra.Command {
 			if output == "json" {
 				return writeJSON(sys.Stdout, found)
 			}
+
 			return writeRetries(sys.Stdout, found)
 		},
 	}
@@ -109,6 +112,7 @@ func writeRetries(out io.Writer, found []worker.Retry) error {
 			cell(r.Detail, 80),
 		})
 	}
+
 	return writeTable(out, rows)
 }
 
@@ -127,10 +131,12 @@ Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid s
 			if all == (len(args) > 0) {
 				return usageErrorf("pass either sequence numbers from `retries list` or --all")
 			}
+
 			sequences, err := parseRetrySequences(args)
 			if err != nil {
 				return withCode(exitUsage, err)
 			}
+
 			source, err := openRetries(c, sys)
 			if err != nil {
 				return err
@@ -141,6 +147,7 @@ Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid s
 			if err == nil && n < len(sequences) {
 				return errors.New("some of the messages are not waiting on this replica")
 			}
+
 			return err
 		},
 	}

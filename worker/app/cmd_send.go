@@ -39,6 +39,7 @@ Exit codes: 0 if all were sent, 1 if a send failed, 2 for invalid input, setting
 			if err != nil {
 				return withCode(exitUsage, err)
 			}
+
 			warnOfEncoding(sys, messages)
 			if checkOnly {
 				_, err := fmt.Fprintf(sys.Stdout, "%d message(s) can be sent\n", len(messages))

@@ -79,6 +79,7 @@ func (c *config) initCredential() (faults []settingFault) {
 	if c.credential != nil || c.connectionString != "" && c.store.Key != "" {
 		return nil
 	}
+
 	credential, err := azidentity.NewDefaultAzureCredential(nil)
 	if err != nil {
 		return []settingFault{
@@ -88,6 +89,7 @@ func (c *config) initCredential() (faults []settingFault) {
 			},
 		}
 	}
+
 	c.credential = credential
 	return nil
 }
@@ -176,6 +178,7 @@ func (c *config) checkStore() []settingFault {
 		l.add(c.store.Key == "" && u.Scheme == "http", "COSMOS_KEY",
 			"not set, and tokens cannot be sent over plain http. Set it to the emulator's key")
 	}
+
 	l.add(c.store.InboxRecordTTL > 0 && !c.inboxRecords(), "WORKER_INBOX_RECORD_TTL",
 		"applies only to separate inbox records. Set WORKER_INBOX_RECORD=true")
 	return addNew(l, faultsByVariable(c.storeOptions(noopTelemetry()).Validate()))

@@ -81,12 +81,15 @@ func readSettings(
 	for _, s := range table(&c) {
 		value := cmp.Or(values[s.env], p.Defaults[s.env], s.fallback)
 		if own[s.env] != "" {
-			value, origins[s.env] = own[s.env], prefix+s.env
+			value = own[s.env]
+			origins[s.env] = prefix + s.env
 		}
 		if f := flags.Lookup(s.flag); f != nil && f.Changed {
-			value, origins[s.env] = f.Value.String(), "--"+s.flag
+			value = f.Value.String()
+			origins[s.env] = "--" + s.flag
 			c.given += " --" + s.flag + "=" + deadletter.ShellWord(value)
 		}
+
 		if values[s.env] != "" || origins[s.env] != "" {
 			c.explicit[s.env] = value
 		}
@@ -117,6 +120,7 @@ func (s system) variables() (map[string]string, []settingFault) {
 		name, value, _ := strings.Cut(pair, "=")
 		values[name] = value
 	}
+
 	applyRenamedVariables(values)
 
 	var faults []settingFault

@@ -100,12 +100,15 @@ func resolveSources(sys system, flags *pflag.FlagSet) ([]config, error) {
 		faults = append(
 			faults,
 			slices.DeleteFunc(found,
-				func(f settingFault) bool { return slices.Contains(faults, f) })...) // most settings are the same for all
+				// most settings are the same for all
+				func(f settingFault) bool { return slices.Contains(faults, f) })...)
 		all = append(all, c)
 	}
+
 	if len(faults) == 0 {
 		faults = sourceConflicts(all)
 	}
+
 	return all, faultsError(faults)
 }
 
@@ -129,6 +132,7 @@ func sourceConflicts(all []config) []settingFault {
 				"%s and %s share a destination and the consumer name %q, so their outgoing message IDs could "+
 					"collide. Set a distinct name, such as %[2]s, for the source that has stored nothing yet",
 				other.program.Name, c.program.Name, c.worker.Admission.Consumer)
+
 			l.add(c.sameContainer(other) && !c.sameNamespace(other) && c.sharesDestination(other),
 				prefix+"COSMOS_CONTAINER",
 				"%s and %s share a container and a destination name in two namespaces, so each would relay the "+

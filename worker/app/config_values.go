@@ -67,6 +67,7 @@ func parseQueueName(v string) (string, error) {
 			"%q is a subqueue. Use the queue name; the deadletter command reads its dead letters",
 			v)
 	}
+
 	return v, nil
 }
 

@@ -31,13 +31,16 @@ func (c config) serviceBus() (*azservicebus.Client, error) {
 			MaxRetryDelay: time.Second,
 		}
 	}
+
 	if c.connectionString == "" {
 		return azservicebus.NewClient(c.namespace, c.credential, options)
 	}
+
 	client, err := azservicebus.NewClientFromConnectionString(c.connectionString, options)
 	if err != nil {
 		return nil, errConnectionString
 	}
+
 	return client, nil
 }
 
@@ -81,8 +84,10 @@ func (c config) storeOptions(t *telemetry) cosmosstore.Options {
 	o.Partition = c.worker.Admission.Partition
 	o.InboxRecords = c.inboxRecords()
 	o.Outbox = len(c.worker.Outbox.Destinations) > 0
-	o.Lifetime.Lock, o.Lifetime.Deliveries = c.worker.LockDuration, c.worker.MaxDeliveryCount
-	o.ApplicationID, o.Logger = applicationID(c.program.Name), t.log
+	o.Lifetime.Lock = c.worker.LockDuration
+	o.Lifetime.Deliveries = c.worker.MaxDeliveryCount
+	o.ApplicationID = applicationID(c.program.Name)
+	o.Logger = t.log
 	if t.tracers != nil {
 		o.Tracing = azotel.NewTracingProvider(t.tracers, nil)
 	}

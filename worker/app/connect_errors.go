@@ -50,7 +50,8 @@ func newBrokerProblem(where string, err error, advice func(brokerfault.Fault) st
 	switch {
 	case fault == brokerfault.NoToken:
 		fix = tokenerror.Fix
-	case response == "" && (fault == brokerfault.Connection || fault == brokerfault.Canceled || fault == brokerfault.Unknown):
+	case response == "" &&
+		(fault == brokerfault.Connection || fault == brokerfault.Canceled || fault == brokerfault.Unknown):
 		if what, fix = connectionProblem(cause); what == "" {
 			return nil
 		}

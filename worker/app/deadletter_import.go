@@ -40,6 +40,7 @@ the queue and no dead letter is removed.`,
 					"warning: a new key creates a second set of documents, such as a second order. "+
 						"Those stored under the old key stay unchanged.")
 			}
+
 			t.resolveOriginals = execute && !keepOriginals && t.Command.Action == deadletter.Reprocess
 
 			return t.execute(c, sys)

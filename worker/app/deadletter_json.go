@@ -79,6 +79,7 @@ func (r *review) describe(item deadletter.Item) messageJSON {
 	for _, n := range deadletter.Notices(l, r.Settings(), time.Now()) {
 		out.Notices = append(out.Notices, n.Text)
 	}
+
 	if item.ClaimAdvice != "" {
 		out.Notices = append(out.Notices, item.ClaimAdvice)
 	}

@@ -41,6 +41,7 @@ the store could not be read for some messages.`,
 					groups: deadletter.NewGroups(cmp.Or(by, deadletter.ByVerdict)),
 					out:    sys.Stdout,
 				}
+
 				switch {
 				case by != "":
 					return l.grouped(ctx, by, output)
@@ -49,6 +50,7 @@ the store could not be read for some messages.`,
 				case output == "csv":
 					return l.csv(ctx)
 				}
+
 				return l.table(ctx)
 			})
 		},

@@ -64,6 +64,7 @@ func writeLog(ctx context.Context, out io.Writer, journal deadletter.Journal, q 
 		if e.Detail != "" {
 			why += "  [" + cell(e.Detail, 120) + "]"
 		}
+
 		rows = append(
 			rows,
 			[]any{

@@ -43,6 +43,7 @@ plan lists sequence numbers, so later arrivals are not affected.`,
 				if err == nil {
 					err = r.describePlan(ctx, sys.Stderr, p.Filter, found, file)
 				}
+
 				return err
 			})
 		},
@@ -120,6 +121,7 @@ func (r *review) describePlan(
 			r.config.suggest(`deadletter apply %s --execute --reason "..."`, file),
 		)
 	}
+
 	if s.Unanswered > 0 {
 		return fmt.Errorf(
 			"%d of %d are left out because the store could not be read. Make another plan for these later",
@@ -147,12 +149,15 @@ and releases the rest. Apply the same plan again to resume: earlier failures do 
 				return withCode(exitUsage, err)
 			}
 			defer in.Close()
+
 			plan, err := deadletter.ReadPlan(in)
 			if err != nil {
 				return usageErrorf("%s is %w", args[0], err)
 			}
+
 			plan.UnknownProgram = plan.UnknownProgram || unknownProgram
-			t.plan, t.dryRun = &plan, !execute
+			t.plan = &plan
+			t.dryRun = !execute
 			return t.execute(c, sys)
 		},
 	}

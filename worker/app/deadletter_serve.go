@@ -62,6 +62,7 @@ app role ` + page.ReaderRole + ` or ` + page.OperatorRole + `. Behind another au
 				if err != nil {
 					return err
 				}
+
 				f.Sources = append(f.Sources, source)
 
 				if f.Write {
@@ -105,7 +106,8 @@ func (f *serveFlags) configureAccess(sys system) error {
 	case f.auth != "":
 		u, err := url.Parse(f.publicURL)
 		if err != nil || !isOrigin(u) {
-			return usageErrorf("--public-url %q must be an HTTPS origin, such as https://review.example.org", f.publicURL)
+			return usageErrorf("--public-url %q must be an HTTPS origin, such as https://review.example.org",
+				f.publicURL)
 		}
 		f.Hosts = append(f.Hosts, strings.TrimSuffix(u.Host, ":443"))
 		f.Authenticate = page.ContainerApps(u)
@@ -145,6 +147,7 @@ func serveUI(ctx context.Context, out io.Writer, address string, o page.Options)
 	if o.Write {
 		mode = "actions enabled"
 	}
+
 	fmt.Fprintf(out, "The web UI is at http://%s/ (%s). Press Ctrl-C to stop.\n", l.Addr(), mode)
 	o.Announce = func(path string) { fmt.Fprintf(out, "One-time sign-in link: http://%s%s\n", l.Addr(), path) }
 
@@ -159,6 +162,7 @@ func serveUI(ctx context.Context, out io.Writer, address string, o page.Options)
 		ReadTimeout:       30 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 	}
+
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
 
@@ -172,6 +176,7 @@ func serveUI(ctx context.Context, out io.Writer, address string, o page.Options)
 
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
+
 	_ = server.Shutdown(shutdownCtx)
 
 	return err

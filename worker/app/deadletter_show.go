@@ -80,7 +80,8 @@ func (r *review) notFoundError(sequence int64) error {
 func (r *review) describeFull(item deadletter.Item, others []int64) messageJSON {
 	out := r.describe(item)
 	out.Differences = item.Changes()
-	out.Stored, out.Properties = item.Stored, map[string]string{}
+	out.Stored = item.Stored
+	out.Properties = map[string]string{}
 	for name, v := range item.DeadLetter.Message.ApplicationProperties {
 		out.Properties[name] = deadletter.Value(v)
 	}
@@ -128,6 +129,7 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 		{"document id", m.DocumentID},
 		{"enqueued", enqueuedText(m.EnqueuedAt)},
 	}
+
 	for _, f := range m.Facts {
 		rows = append(rows, [2]string{strings.ToLower(f.Name), f.Value})
 	}
@@ -235,6 +237,7 @@ func (r *review) showOffers(out io.Writer, m messageJSON) {
 		if o.Action == deadletter.Edit {
 			flags = " --body-file FILE" + flags
 		}
+
 		if o.Action == deadletter.Resolve {
 			command(o.Action, " --as not-done"+flags)
 			flags = ` --as done --outcome '{"...":"..."}'` + flags

@@ -46,13 +46,15 @@ func (t *task) execute(c *cobra.Command, sys system) error {
 			if err != nil {
 				return withCode(exitUsage, err)
 			}
-			t.Command, t.Steps = a.Command, a.Steps
+			t.Command = a.Command
+			t.Steps = a.Steps
 		}
 		if t.prepare != nil {
 			if err := t.prepare(ctx, r); err != nil {
 				return err
 			}
 		}
+
 		if !t.dryRun {
 			if err := r.config.confirmUnverified(sys, onTerminal(sys.Stdin)); err != nil {
 				return err
@@ -250,6 +252,7 @@ func newMeter(out io.Writer) *meter {
 func (m *meter) show(text string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if time.Since(m.last) < m.every {
 		return
 	}

@@ -108,6 +108,7 @@ func canonicalKeyValue(kind identity.Kind, v string) string {
 	case identity.Binary:
 		return strings.ToLower(v)
 	}
+
 	return v
 }
 
@@ -130,6 +131,7 @@ func newKeyDecode() *cobra.Command {
 			default:
 				_, err = fmt.Fprintln(c.OutOrStdout(), k)
 			}
+
 			return err
 		},
 	}

@@ -73,6 +73,7 @@ func (c config) setUp(ctx context.Context, sys system, store worker.Store, t *te
 	if c.program.Setup == nil {
 		return e, nil
 	}
+
 	if !c.serving {
 		e.Logger = c.logger(sys.Stderr)
 	}
@@ -84,6 +85,7 @@ func (c config) setUp(ctx context.Context, sys system, store worker.Store, t *te
 	if err != nil {
 		return nil, withCode(exitUsage, err)
 	}
+
 	e.Committer = committer
 	if wc.Outbox.Sender != nil {
 		e.OnStop(wc.Outbox.Sender.Close)

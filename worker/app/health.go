@@ -72,6 +72,7 @@ func (all sources) healthHandler() http.Handler {
 			if readiness && !ready && (!latch || !started) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
+
 			_ = json.NewEncoder(w).Encode(body) // the prober may have disconnected
 		}
 	}
@@ -103,7 +104,8 @@ func serveHealth(address string, h http.Handler, log *slog.Logger) (func(), erro
 
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return nil, fmt.Errorf("cannot serve health endpoints on %s: %w. Set WORKER_HEALTH_ADDRESS to a free address, or to off",
+		return nil, fmt.Errorf(
+			"cannot serve health endpoints on %s: %w. Set WORKER_HEALTH_ADDRESS to a free address, or to off",
 			address, err)
 	}
 

@@ -24,8 +24,7 @@ func inheritable(c *config) []setting {
 		"WORKER_CONTENT", "WORKER_EMPTY_BODIES", "WORKER_ENVELOPE", "WORKER_INBOX_RECORD", "WORKER_READ_MARKERS",
 		"WORKER_DESTINATIONS", "WORKER_OUTGOING_IDS", "WORKER_MESSAGE_", "WORKER_REVIEW_WINDOW",
 		"WORKER_DUPLICATE_DETECTION_WINDOW", "WORKER_STORE_TIMEOUT", "WORKER_ARCHIVE_RETENTION",
-		"WORKER_RETRY_DEFER",
-	)(c)
+		"WORKER_RETRY_DEFER")(c)
 }
 
 func (c config) manifestConfig() worker.ManifestConfig {
@@ -88,6 +87,7 @@ func (c config) withManifest(ctx context.Context, anySource bool) (config, error
 		}
 		matches = append(matches, inherited)
 	}
+
 	if len(matches) == 0 {
 		return c, withCode(exitUsage, mismatch)
 	}
@@ -136,6 +136,7 @@ func (c config) inherit(history manifest.Log) (config, error) {
 	for _, s := range inheritable(&c) {
 		recorded[s.env] = current.Settings[s.env]
 	}
+
 	recorded["WORKER_KEY"] = current.Key
 	recorded["WORKER_PARTITION"] = current.Partition
 	recorded["WORKER_ENVELOPE"] = cmp.Or(current.Envelope, recorded["WORKER_ENVELOPE"])
@@ -162,9 +163,11 @@ func (c config) inherit(history manifest.Log) (config, error) {
 				s.env, current.Source, current.Program, err)
 		}
 	}
+
 	if _, given := c.explicit["WORKER_CONSUMER"]; !given {
 		c.worker.Admission.Consumer = current.Consumer
 	}
+
 	c.needsInboxRecords = c.needsInboxRecords || current.InboxRecords
 	c.addDeclaredDestinations()
 

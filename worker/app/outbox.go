@@ -84,6 +84,7 @@ func (r *review) discardOutbox(ctx context.Context, u worker.Unsent, by deadlett
 	if err != nil {
 		return fmt.Errorf("encode the messages for the archive: %w", err)
 	}
+
 	step := deadletter.PlanStep{DocumentID: u.DocumentID, Action: deadletter.DiscardOutbox}
 
 	return r.Record(ctx, by, step, archived, func(ctx context.Context) error {

@@ -101,6 +101,7 @@ func (p Program) withDefaults() Program {
 		maps.Copy(defaults, s.Defaults)
 		s.Defaults = defaults
 	}
+
 	return p
 }
 
@@ -132,6 +133,7 @@ func (p Program) faults() []error {
 		known := slices.ContainsFunc(new(config).settings(), func(s setting) bool { return s.env == name })
 		check(known, "Defaults has the unknown setting %q", name)
 	}
+
 	for _, name := range p.Destinations {
 		_, err := parseDestination(name)
 		check(err == nil, "Destinations: %v", err)

@@ -93,6 +93,7 @@ func (l localRetries) call(ctx context.Context, method string, query url.Values,
 	if err != nil {
 		return err
 	}
+
 	request.Header.Set(sourceHeader, l.source)
 
 	response, err := directClient.Do(request)
@@ -106,5 +107,6 @@ func (l localRetries) call(ctx context.Context, method string, query url.Values,
 		text, _ := io.ReadAll(io.LimitReader(response.Body, 200)) // the status suffices without it
 		return fmt.Errorf("%s returned %s: %q", l.address, response.Status, strings.TrimSpace(string(text)))
 	}
+
 	return json.NewDecoder(response.Body).Decode(result)
 }

@@ -34,6 +34,7 @@ func (q queueRetries) withReceiver(use func(*azservicebus.Receiver) error) (err 
 	if err != nil {
 		return err
 	}
+
 	return use(r)
 }
 
@@ -59,8 +60,10 @@ func (q queueRetries) list(ctx context.Context, limit int) ([]worker.Retry, erro
 				}
 			}
 		}
+
 		return nil
 	})
+
 	return found[:min(len(found), limit)], err
 }
 
@@ -97,7 +100,9 @@ func (q queueRetries) retryNow(ctx context.Context, sequences []int64) (int, err
 		if len(failures) == 0 {
 			return nil
 		}
+
 		return fmt.Errorf("%w\nA running replica can retry its waiting messages: use --local", errors.Join(failures...))
 	})
+
 	return woken, err
 }

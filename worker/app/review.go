@@ -121,6 +121,7 @@ func (c config) tracer(store *cosmosstore.Store, settings deadletter.Settings) (
 		Admitter: admitter,
 		Settings: settings,
 	}
+
 	for _, overlap := range c.history.Overlaps() {
 		t.FormerConsumers = append(t.FormerConsumers, overlap.Consumer)
 	}
@@ -210,6 +211,7 @@ func withReview(c *cobra.Command, sys system, run func(ctx context.Context, r *r
 	if _, coded := errors.AsType[*exitError](err); coded {
 		return err
 	}
+
 	return r.explain(err)
 }
 

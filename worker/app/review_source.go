@@ -14,6 +14,7 @@ func (r *review) pageSource() (page.Source, error) {
 	if err != nil {
 		return page.Source{}, err
 	}
+
 	tracer.Broker = r.broker
 
 	source := page.Source{

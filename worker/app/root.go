@@ -64,7 +64,8 @@ func run(ctx context.Context, sys system) int {
 
 func newRoot(sys system) *cobra.Command {
 	root := newCommandGroup(sys.program.Name, sys.program.Summary)
-	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SilenceErrors = true
+	root.SilenceUsage = true
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.Version = versionText(sys.program) // enables --version
 	root.SetVersionTemplate("{{.Version}}\n")

@@ -39,6 +39,7 @@ func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(conte
 	for _, s := range all {
 		routes = append(routes, s.env.routes...)
 	}
+
 	if len(routes) == 0 || c.httpAddress == healthOff {
 		return func(context.Context) error { return nil }, nil
 	}
@@ -81,6 +82,7 @@ func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(conte
 		if errors.Is(server.Shutdown(ctx), context.DeadlineExceeded) {
 			log.LogAttrs(ctx, slog.LevelWarn, "HTTP requests cancelled at the drain timeout")
 		}
+
 		return nil
 	}, nil
 }

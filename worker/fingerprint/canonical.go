@@ -57,7 +57,8 @@ func (r *reader) string() []byte {
 // word reads a number, true, false or null.
 func (r *reader) word() []byte {
 	start := r.pos
-	for r.pos < len(r.text) && r.text[r.pos] > ' ' && r.text[r.pos] != ',' && r.text[r.pos] != ']' && r.text[r.pos] != '}' {
+	for r.pos < len(r.text) && r.text[r.pos] > ' ' && r.text[r.pos] != ',' && r.text[r.pos] != ']' &&
+		r.text[r.pos] != '}' {
 		r.pos++
 	}
 	return r.text[start:r.pos]
@@ -185,7 +186,8 @@ func (c *canonicaliser) write(at *selection, depth, undo int) {
 		c.out = c.out[:undo]
 	case at == nil:
 	case at.ignored:
-		c.out, c.leaves = c.out[:undo], leaves
+		c.out = c.out[:undo]
+		c.leaves = leaves
 	case at.picked:
 		c.picks = append(c.picks, pick{at.pointer, slices.Clone(c.out[start:]), c.leaves - leaves})
 	}

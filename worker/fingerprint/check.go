@@ -81,6 +81,7 @@ func locateProblem(body []byte, depth int) error {
 				Cause:  "objects and arrays are nested too deep",
 			}
 		}
+
 		if kind != jsontext.KindNumber {
 			if _, err := dec.ReadToken(); err != nil {
 				return problem(dec, body, err)
@@ -104,7 +105,11 @@ func locateProblem(body []byte, depth int) error {
 
 	end := dec.InputOffset()
 	if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
-		return &Problem{Reason: reason.NotJSON, Offset: end, Cause: describeTrailing(bytes.TrimLeft(body[end:], jsonSpace))}
+		return &Problem{
+			Reason: reason.NotJSON,
+			Offset: end,
+			Cause:  describeTrailing(bytes.TrimLeft(body[end:], jsonSpace)),
+		}
 	}
 
 	return nil
@@ -117,7 +122,8 @@ func problem(dec *jsontext.Decoder, body []byte, err error) error {
 	if !ok {
 		return p
 	}
-	p.Offset, p.Path = syntax.ByteOffset, truncatePath(syntax.JSONPointer)
+	p.Offset = syntax.ByteOffset
+	p.Path = truncatePath(syntax.JSONPointer)
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		p.Reason, p.Cause = explain(body, p.Offset)
 	}

@@ -59,6 +59,7 @@ func Compare(stored, arrived []byte, r Parameters, limit int) []Difference {
 		b:        side{reader: reader{text: b}},
 		pointers: len(r.Only) > 0,
 	}
+
 	d.value(at)
 	return d.found
 }

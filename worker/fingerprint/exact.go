@@ -51,7 +51,8 @@ func Inexact(body []byte, depth int) ([]Exact, error) {
 		}
 	}
 
-	cause := fmt.Sprintf("numbers that a double would round are also stored as strings with their paths, and these exceed the limit of %d bytes", MaxExactBytes)
+	cause := fmt.Sprintf("numbers that a double would round are also stored as strings with their paths, and "+
+		"these exceed the limit of %d bytes", MaxExactBytes)
 	return nil, &Problem{Reason: reason.TooLarge, Offset: -1, Limit: MaxExactBytes, Cause: cause}
 }
 

@@ -92,6 +92,7 @@ func (h *Hasher) Compute(body []byte, depth int) (Fingerprint, error) {
 			Cause:  "the parameters leave nothing of this body to compare",
 		}
 	}
+
 	sum := sha256.Sum256(text)
 	return Fingerprint{Hash: hex.EncodeToString(sum[:]), Parameters: h.parameters}, nil
 }

@@ -160,14 +160,18 @@ func newSelection(r Parameters) *selection {
 	if len(r.Ignore)+len(r.Only) == 0 {
 		return nil
 	}
+
 	root := &selection{}
 	for _, p := range r.Ignore {
 		root.at(p).ignored = true
 	}
+
 	for _, p := range r.Only {
 		s := root.at(p)
-		s.picked, s.pointer = true, p
+		s.picked = true
+		s.pointer = p
 	}
+
 	return root
 }
 

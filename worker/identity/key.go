@@ -167,6 +167,7 @@ func (k Key) Validate() error {
 		Binary: `^([0-9a-f]{2})+$`,
 		UUID:   `^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`,
 	}
+
 	form, known := forms[k.Kind]
 	if !known {
 		return fmt.Errorf("%q is not a kind of key", k.Kind)

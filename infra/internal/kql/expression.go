@@ -26,6 +26,7 @@ func combined(of []expression, f func(values []any, now time.Time) (any, error))
 	for _, e := range of {
 		columns = append(columns, e.columns...)
 	}
+
 	return expression{columns: columns, value: func(r Row, now time.Time) (any, error) {
 		values := make([]any, len(of))
 		for i, e := range of {
@@ -50,9 +51,11 @@ func (p *parser) junction(word string, operand func() expression) expression {
 	for p.accept(word) {
 		all = append(all, operand())
 	}
+
 	if len(all) == 1 {
 		return all[0]
 	}
+
 	return combined(all, func(values []any, _ time.Time) (any, error) {
 		truths := make([]bool, len(values))
 		for i, v := range values {
@@ -83,6 +86,7 @@ func (p *parser) comparison() expression {
 			return false, nil
 		})
 	}
+
 	holds, ok := map[string]func(c int) bool{
 		"==": func(c int) bool { return c == 0 }, "!=": func(c int) bool { return c != 0 },
 		"<": func(c int) bool { return c < 0 }, "<=": func(c int) bool { return c <= 0 },
@@ -91,6 +95,7 @@ func (p *parser) comparison() expression {
 	if !ok || p.peek().kind != "sign" {
 		return left
 	}
+
 	p.next()
 	return combined([]expression{left, p.operand()}, func(values []any, _ time.Time) (any, error) {
 		c, known, err := compare(values[0], values[1])
@@ -119,6 +124,7 @@ func (p *parser) operand() expression {
 		p.expect(")")
 		return e
 	}
+
 	t := p.next()
 	switch t.kind {
 	case "text":
@@ -135,8 +141,12 @@ func (p *parser) operand() expression {
 		if p.accept("(") {
 			return p.call(t.text, p.list())
 		}
-		return p.members(expression{columns: []string{t.text}, value: func(r Row, _ time.Time) (any, error) { return r[t.text], nil }})
+		return p.members(expression{
+			columns: []string{t.text},
+			value:   func(r Row, _ time.Time) (any, error) { return r[t.text], nil },
+		})
 	}
+
 	p.fail("expected a value, found %q", t.text)
 	return constant(nil)
 }

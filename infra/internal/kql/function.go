@@ -99,6 +99,7 @@ func toString(v any) (any, error) {
 			return inner.String(), nil
 		}
 	}
+
 	return nil, fmt.Errorf("kql: tostring of %#v", v)
 }
 
@@ -122,6 +123,7 @@ func compare(a, b any) (order int, known bool, err error) {
 	if a == nil || b == nil {
 		return 0, false, nil
 	}
+
 	switch a := a.(type) {
 	case string:
 		if b, ok := b.(string); ok {
@@ -136,5 +138,6 @@ func compare(a, b any) (order int, known bool, err error) {
 			return a.Compare(b), true, nil
 		}
 	}
+
 	return 0, false, fmt.Errorf("kql: %T compared with %T", a, b)
 }

@@ -33,6 +33,7 @@ func Run(query string, tables map[string]Table, now time.Time) (Table, error) {
 	if err != nil {
 		return Table{}, err
 	}
+
 	p := &parser{tokens: tokens, lets: map[string]pipeline{}}
 	for p.accept("let") {
 		name := p.name()
@@ -40,6 +41,7 @@ func Run(query string, tables map[string]Table, now time.Time) (Table, error) {
 		p.lets[name] = p.pipeline()
 		p.expect(";")
 	}
+
 	run := p.pipeline()
 	if p.peek() != (token{}) {
 		p.fail("unexpected %q after the query", p.peek().text)
@@ -47,6 +49,7 @@ func Run(query string, tables map[string]Table, now time.Time) (Table, error) {
 	if p.err != nil {
 		return Table{}, p.err
 	}
+
 	return run(tables, now)
 }
 
@@ -57,6 +60,7 @@ func (p *parser) pipeline() pipeline {
 	for p.accept("|") {
 		operators = append(operators, p.operator())
 	}
+
 	return func(tables map[string]Table, now time.Time) (Table, error) {
 		t, err := source(tables, now)
 		for _, o := range operators {
@@ -75,6 +79,7 @@ func (p *parser) source() pipeline {
 		p.expect(")")
 		return inner
 	}
+
 	name := p.name()
 	if name == "union" {
 		return p.union()
@@ -82,6 +87,7 @@ func (p *parser) source() pipeline {
 	if inner, ok := p.lets[name]; ok {
 		return inner
 	}
+
 	return func(tables map[string]Table, _ time.Time) (Table, error) {
 		t, ok := tables[name]
 		if !ok {
@@ -97,6 +103,7 @@ func (p *parser) union() pipeline {
 	for p.accept(",") {
 		sources = append(sources, p.source())
 	}
+
 	return func(tables map[string]Table, now time.Time) (Table, error) {
 		var all Table
 		for i, s := range sources {

@@ -34,6 +34,7 @@ func tokenize(query string) ([]token, error) {
 		}
 		query = query[m[1]:]
 	}
+
 	return append(tokens, token{}), nil
 }
 

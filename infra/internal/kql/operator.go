@@ -12,6 +12,7 @@ func where(condition expression) operator {
 		if err := in.requireColumns(condition.columns); err != nil {
 			return out, err
 		}
+
 		for _, r := range in.Rows {
 			v, err := condition.value(r, now)
 			if err != nil {
@@ -21,6 +22,7 @@ func where(condition expression) operator {
 				out.Rows = append(out.Rows, r)
 			}
 		}
+
 		return out, nil
 	}
 }
@@ -30,7 +32,8 @@ func extend(named []namedExpression) operator {
 		all := make([]namedExpression, 0, len(in.Columns)+len(named))
 		for _, c := range in.Columns {
 			if !slices.ContainsFunc(named, func(n namedExpression) bool { return n.name == c }) {
-				all = append(all, namedExpression{c, expression{value: func(r Row, _ time.Time) (any, error) { return r[c], nil }}})
+				all = append(all,
+					namedExpression{c, expression{value: func(r Row, _ time.Time) (any, error) { return r[c], nil }}})
 			}
 		}
 		return project(append(all, named...))(in, tables, now)
@@ -46,6 +49,7 @@ func project(named []namedExpression) operator {
 			}
 			out.Columns = append(out.Columns, n.name)
 		}
+
 		for _, r := range in.Rows {
 			row := Row{}
 			for _, n := range named {
@@ -57,6 +61,7 @@ func project(named []namedExpression) operator {
 			}
 			out.Rows = append(out.Rows, row)
 		}
+
 		return out, nil
 	}
 }
@@ -70,10 +75,12 @@ func (p *parser) order() operator {
 	} else {
 		p.accept("desc")
 	}
+
 	return func(in Table, _ map[string]Table, _ time.Time) (Table, error) {
 		if err := in.requireColumns([]string{column}); err != nil {
 			return in, err
 		}
+
 		var failed error
 		rows := slices.Clone(in.Rows)
 		slices.SortStableFunc(rows, func(a, b Row) int {
@@ -83,6 +90,7 @@ func (p *parser) order() operator {
 			}
 			return sign * c
 		})
+
 		return Table{in.Columns, rows}, failed
 	}
 }
@@ -93,6 +101,7 @@ func (p *parser) join() operator {
 	for _, word := range []string{"kind", "=", "leftouter"} {
 		p.expect(word)
 	}
+
 	right := p.source()
 	p.expect("on")
 	column := p.name()
@@ -105,15 +114,18 @@ func (p *parser) join() operator {
 		if err == nil {
 			err = in.requireColumns([]string{column})
 		}
+
 		for _, c := range partners.Columns {
 			if slices.Contains(out.Columns, c) {
 				c += "1" // Kusto's suffix for a duplicate column name
 			}
 			out.Columns = append(out.Columns, c)
 		}
+
 		for _, r := range in.Rows {
 			out.Rows = append(out.Rows, joined(r, in.Columns, partners, column)...)
 		}
+
 		return out, err
 	}
 }
@@ -133,8 +145,10 @@ func joined(r Row, columns []string, partners Table, column string) []Row {
 		}
 		out = append(out, row)
 	}
+
 	if out == nil {
 		out = []Row{r}
 	}
+
 	return out
 }

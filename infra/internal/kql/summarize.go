@@ -19,6 +19,7 @@ func (p *parser) summarize() operator {
 	for p.accept(",") {
 		aggregates = append(aggregates, p.aggregate())
 	}
+
 	p.expect("by")
 	by := p.named(false)
 	return func(in Table, _ map[string]Table, now time.Time) (Table, error) {
@@ -29,12 +30,14 @@ func (p *parser) summarize() operator {
 				return out, err
 			}
 		}
+
 		for _, a := range aggregates {
 			out.Columns = append(out.Columns, a.names...)
 			if err := in.requireColumns(a.needs); err != nil {
 				return out, err
 			}
 		}
+
 		groups, err := grouped(in.Rows, by, now)
 		for _, g := range groups {
 			for _, a := range aggregates {
@@ -48,6 +51,7 @@ func (p *parser) summarize() operator {
 			}
 			out.Rows = append(out.Rows, g.key)
 		}
+
 		return out, err
 	}
 }
@@ -69,14 +73,17 @@ func grouped(rows []Row, by []namedExpression, now time.Time) ([]*group, error) 
 			}
 			key[n.name] = v
 		}
+
 		i := slices.IndexFunc(all, func(g *group) bool {
 			return !slices.ContainsFunc(by, func(n namedExpression) bool { return g.key[n.name] != key[n.name] })
 		})
 		if i < 0 {
 			i, all = len(all), append(all, &group{key: key})
 		}
+
 		all[i].rows = append(all[i].rows, r)
 	}
+
 	return all, nil
 }
 
@@ -87,6 +94,7 @@ func (p *parser) aggregate() aggregate {
 	if name == "arg_max" {
 		return p.argMax()
 	}
+
 	p.expect("=")
 	function := p.name()
 	p.expect("(")
@@ -96,6 +104,7 @@ func (p *parser) aggregate() aggregate {
 			return []any{int64(len(rows))}, nil
 		}}
 	}
+
 	if function == "sum" && len(arguments) == 1 {
 		return sum(name, arguments[0])
 	}
@@ -105,6 +114,7 @@ func (p *parser) aggregate() aggregate {
 		p.fail("aggregate %s with %d arguments is unknown", function, len(arguments))
 		return aggregate{}
 	}
+
 	of := arguments[0]
 	return aggregate{names: []string{name}, needs: of.columns, values: func(rows []Row, now time.Time) ([]any, error) {
 		best, err := bestOf(rows, of, better, now)
@@ -144,6 +154,7 @@ func (p *parser) argMax() aggregate {
 	for p.accept(",") {
 		columns = append(columns, p.name())
 	}
+
 	p.expect(")")
 	of := expression{value: func(r Row, _ time.Time) (any, error) { return r[columns[0]], nil }}
 	return aggregate{names: columns, needs: columns, values: func(rows []Row, now time.Time) ([]any, error) {
@@ -165,10 +176,12 @@ func bestOf(rows []Row, of expression, direction int, now time.Time) (Row, error
 		if err != nil {
 			return nil, err
 		}
+
 		b, err := of.value(r, now)
 		if err != nil {
 			return nil, err
 		}
+
 		c, known, err := compare(b, a)
 		if err != nil {
 			return nil, fmt.Errorf("%w in an aggregate", err)
@@ -177,5 +190,6 @@ func bestOf(rows []Row, of expression, direction int, now time.Time) (Row, error
 			best = r
 		}
 	}
+
 	return best, nil
 }

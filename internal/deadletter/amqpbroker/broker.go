@@ -131,10 +131,12 @@ func (b *Broker) call(
 		if c == nil || !isConnectionLost(ctx, err) {
 			return err
 		}
+
 		b.sem <- struct{}{}
 		if b.link == c {
 			b.disconnect()
 		}
+
 		<-b.sem
 		if try == maxAttempts || used && !repeat {
 			return err
@@ -178,6 +180,7 @@ func isConnectionLost(ctx context.Context, err error) bool {
 	if _, responded := errors.AsType[*StatusError](err); err == nil || responded || ctx.Err() != nil {
 		return false
 	}
+
 	switch brokerfault.Of(err) {
 	case brokerfault.Unauthorized,
 		brokerfault.NotFound,
@@ -187,5 +190,6 @@ func isConnectionLost(ctx context.Context, err error) bool {
 		brokerfault.TooLarge:
 		return false
 	}
+
 	return true
 }

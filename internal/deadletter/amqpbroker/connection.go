@@ -109,6 +109,7 @@ func (b *Broker) token(ctx context.Context, audience string) (kind, text string,
 	case b.to.Signature != "": // a supplied signature carries its own expiry
 		return kindSAS, b.to.Signature, end, nil
 	}
+
 	resource, seconds := strings.ToLower(url.QueryEscape(audience)), strconv.FormatInt(end.Unix(), 10)
 	mac := hmac.New(sha256.New, []byte(b.to.Key))
 	mac.Write([]byte(resource + "\n" + seconds))

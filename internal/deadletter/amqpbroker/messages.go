@@ -46,16 +46,19 @@ func (b *Broker) peek(ctx context.Context, path string, from int64, limit int) (
 	if err != nil {
 		return nil, err
 	}
+
 	encoded, err := messageFields[[]byte](reply, "message")
 	if len(encoded) > 0 {
 		b.smallMessages.Store(!slices.ContainsFunc(encoded, func(m []byte) bool { return len(m) > largeMessage }))
 	}
+
 	b.pacer.spend(ctx, len(encoded))
 
 	found := make([]*deadletter.DeadLetter, len(encoded))
 	for i, b := range encoded {
 		found[i] = deadletter.Parse(b)
 	}
+
 	return found, err
 }
 
@@ -106,6 +109,7 @@ func (b *Broker) Lock(
 		messages, err = receive(ctx, r, limit, wait)
 		return err
 	})
+
 	b.pacer.spend(ctx, len(messages))
 
 	return messages, err

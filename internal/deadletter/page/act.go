@@ -77,8 +77,11 @@ func (s *source) actExclusive(ctx context.Context, r *http.Request, c deadletter
 
 	waiting, cancel := context.WithTimeout(ctx, actWaitLimit)
 	defer cancel()
+
 	if !s.jobs.acquire(waiting) {
-		return deadletter.Outcome{}, statusError{http.StatusConflict, "A plan is running. Try again when it has finished."}
+		return deadletter.Outcome{}, statusError{
+			http.StatusConflict, "A plan is running. Try again when it has finished.",
+		}
 	}
 	defer s.jobs.release()
 

@@ -16,6 +16,7 @@ func (s *source) makePlan(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	f.FirstSequence = 0
 
 	if r.PostForm.Get("scope") == "ticked" {
@@ -103,6 +104,7 @@ func (s *source) applyPlan(w http.ResponseWriter, r *http.Request, j job) error 
 	if err != nil {
 		return err
 	}
+
 	c.Patience = 0 // a plan runs in the background, so it can wait for a whole lock duration
 
 	pace := s.Pace

@@ -66,6 +66,7 @@ func (s *source) summarize(ctx context.Context) sourceSummary {
 		summary.Retries = newPanel(backlog.Retries, s.explain(err))
 		summary.Waiting = backlog.Sessions
 	})
+
 	work.Wait()
 
 	var claims []deadletter.Digest
@@ -87,6 +88,7 @@ func (s *source) summarize(ctx context.Context) sourceSummary {
 		p.Partial = p.Partial || partial
 		return p
 	}
+
 	summary.Claims = oldest(slices.Values(claims))
 	summary.Sessions = oldest(maps.Values(stops))
 

@@ -68,6 +68,7 @@ func (s *source) edit(w http.ResponseWriter, r *http.Request, item deadletter.It
 			p.Failure = escapedInput
 		}
 	}
+
 	if p.Failure != "" {
 		return s.show(w, r, "edit", "Edit and retry", p)
 	}

@@ -72,5 +72,6 @@ func resultText(r deadletter.Result) string {
 		deadletter.Resolved:  "recorded as done",
 		deadletter.Freed:     "recorded as not done",
 	}
+
 	return cmp.Or(texts[r], string(r))
 }

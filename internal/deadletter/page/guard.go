@@ -75,6 +75,7 @@ func (g *guard) authorize(r *http.Request) (*http.Request, error) {
 	if err != nil {
 		return r, err
 	}
+
 	user.Name = deadletter.Clip(user.Name, maxActor)
 	user.Operator = user.Operator && g.Write
 	r = r.WithContext(context.WithValue(r.Context(), userKey{}, user))

@@ -153,6 +153,7 @@ func (s *source) refreshIndex(ctx context.Context) {
 		x.scanning = make(chan struct{})
 		s.work.Go(func() { s.scan(recompute) })
 	}
+
 	scanning := x.scanning
 	x.mu.Unlock()
 

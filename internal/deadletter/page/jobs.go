@@ -130,7 +130,8 @@ func (j *jobs) begin(id string, cancel context.CancelFunc) (job, bool) {
 	if at < 0 || j.all[at].Stage != planned && j.all[at].Stage != applied {
 		return job{}, false
 	}
-	j.all[at].Stage, j.all[at].cancel = waiting, cancel
+	j.all[at].Stage = waiting
+	j.all[at].cancel = cancel
 	return j.all[at], true
 }
 

@@ -39,6 +39,7 @@ func (s *Server) lookup(w http.ResponseWriter, r *http.Request) error {
 		p.NeedsPartition = p.NeedsPartition || src.Settings().NeedsPartition()
 		p.NeedsEventSource = p.NeedsEventSource || src.Settings().NeedsEventSource()
 	}
+
 	if strings.TrimSpace(p.Key) != "" {
 		p.Results = eachSource(s, func(src *source) lookupResult { return src.trace(r.Context(), p) })
 	}
@@ -72,6 +73,7 @@ func (s *source) trace(ctx context.Context, p lookupPage) lookupResult {
 		l.Value = trimmed
 		result.Trace = s.Tracer.Trace(ctx, l)
 	}
+
 	result.Document = deadletter.Clip(deadletter.Indented(result.Stored), shownBody)
 
 	return result

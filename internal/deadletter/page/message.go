@@ -113,6 +113,7 @@ func (s *source) find(r *http.Request) (deadletter.Item, error) {
 	case err != nil:
 		return item, s.upstream("The dead letter could not be read", err)
 	}
+
 	s.index.put(item, s.Settings())
 
 	return item, nil
@@ -131,6 +132,7 @@ func (s *source) message(w http.ResponseWriter, r *http.Request, item deadletter
 		Others:   s.index.sameKey(item.Digest()),
 		Running:  s.jobs.running(),
 	}
+
 	p.ID, _ = l.MessageID()
 	_, p.HasBody = l.Content()
 
@@ -202,6 +204,7 @@ func (s *source) offers(ctx context.Context, p messagePage) []offer {
 				o.Refused = notEditable
 			}
 		}
+
 		offers = append(offers, o)
 	}
 

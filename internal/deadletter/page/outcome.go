@@ -67,6 +67,7 @@ func (s *source) showOutcome(
 	default:
 		p.Summary = "The message is still in the dead-letter queue."
 	}
+
 	if !archived {
 		p.Next = s.next(r.Context(), out.Sequence)
 	}

@@ -36,6 +36,7 @@ func (s *source) overviewOf(ctx context.Context, selected selection) overview {
 		Err:       s.explain(s.index.err),
 		Selection: selected,
 	}
+
 	s.index.mu.Unlock()
 
 	verdicts := deadletter.NewGroups(deadletter.ByVerdict)
@@ -118,7 +119,8 @@ func timeline(arrivals []int64) []bar {
 	for i := range out {
 		b := &out[i]
 		from := (first/width + int64(i)) * width
-		b.From, b.To = time.Unix(from, 0), time.Unix(from+width, 0)
+		b.From = time.Unix(from, 0)
+		b.To = time.Unix(from+width, 0)
 		b.Height = max(b.Count*10/most, min(b.Count, 1))
 	}
 

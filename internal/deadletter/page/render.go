@@ -111,6 +111,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		http.StatusNotFound:     "Not found",
 		http.StatusConflict:     "Busy",
 	}
+
 	f := frame{Title: cmp.Or(titles[e.status], "Request failed"), Page: deadletter.Visible(e.text)}
 	if s.render(w, r, e.status, "error", f) != nil {
 		http.Error(w, e.text, e.status)

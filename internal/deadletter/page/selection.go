@@ -44,7 +44,8 @@ func readSelection(values url.Values) (selection, deadletter.Filter, error) {
 
 	f := deadletter.Filter{Text: s["text"], Key: s["key"], FirstSequence: number("from")}
 	if after, before := number("after"), number("before"); before > 0 {
-		f.After, f.Before = time.Unix(after, 0), time.Unix(before, 0)
+		f.After = time.Unix(after, 0)
+		f.Before = time.Unix(before, 0)
 	}
 	if age := s["age"]; age != "" {
 		d, err := time.ParseDuration(age[1:])
@@ -58,7 +59,8 @@ func readSelection(values url.Values) (selection, deadletter.Filter, error) {
 
 	if s["verdict"] != "" {
 		kind, known := deadletter.ParseKind(s["verdict"])
-		f.Kinds, ok = []deadletter.Kind{kind}, ok && known
+		f.Kinds = []deadletter.Kind{kind}
+		ok = ok && known
 	}
 	if s["reason"] != "" {
 		f.Reasons = []string{s["reason"]}
@@ -77,6 +79,7 @@ func (s selection) With(pairs ...string) string {
 	for name, v := range s {
 		values.Set(name, v)
 	}
+
 	values.Del("from")
 	values.Del("back")
 

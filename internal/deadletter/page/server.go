@@ -121,6 +121,7 @@ func New(o Options) (*Server, error) {
 		src.routes()
 		s.sources = append(s.sources, src)
 	}
+
 	s.routes()
 
 	return s, nil

@@ -65,6 +65,7 @@ func unwrapFrame(frame []byte) []byte {
 	if len(fields) <= formatField || !bytes.Equal(fields[formatField], marker) {
 		return frame
 	}
+
 	clear(fields[formatField][1:])
 
 	size, _ := valueSize(transfer)

@@ -166,7 +166,8 @@ func (d *decoder) properties(m *amqp.Message) bool {
 		return false
 	}
 
-	m.Properties.MessageID, m.Properties.CorrelationID = ids[0], ids[5]
+	m.Properties.MessageID = ids[0]
+	m.Properties.CorrelationID = ids[5]
 	return true
 }
 

@@ -1,10 +1,10 @@
-# One gate, the same by hand and in CI: make lint. Import rules are a Go test (architecture_test.go), which also sees
-# transitive imports; they are not repeated here.
+# Run with make lint, locally and in CI. Import rules are in architecture_test.go, which also covers
+# transitive imports.
 version: "2"
 linters:
   default: none
   enable:
-    - bodyclose       # an unread body keeps its connection from being used again
+    - bodyclose       # an unread body prevents connection reuse
     - containedctx    # no context in a struct
     - errcheck
     - errorlint       # errors.Is and errors.As, since SDK errors arrive wrapped
@@ -12,7 +12,7 @@ linters:
     - govet
     - ineffassign
     - misspell
-    - nolintlint      # an exception says why
+    - nolintlint      # every exception needs a reason
     - revive
     - sloglint
     - staticcheck
@@ -33,14 +33,14 @@ linters:
       analyze-types: true
       forbid:
         - pattern: ^time\.Sleep$
-          msg: a sleep hopes; wait for what you need, or select on a timer and a context
+          msg: wait for a condition, or select on a timer and a context
         - pattern: ^log\.
           pkg: ^log$
-          msg: use the slog.Logger that you were given
+          msg: use the injected slog.Logger
         - pattern: ^slog\.(Debug|Info|Warn|Error|Log|LogAttrs|Default|SetDefault)(Context)?$
-          msg: use the slog.Logger that you were given
+          msg: use the injected slog.Logger
         - pattern: ^os\.Exit$
-          msg: only main exits
+          msg: only main may call os.Exit
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -61,7 +61,7 @@ linters:
       checks: [all, -ST1000, -ST1003, -ST1020, -ST1021, -ST1022, -QF1008]
   exclusions:
     rules:
-      # In a synctest bubble a sleep is how fake time passes.
+      # In a synctest bubble, time.Sleep advances the fake clock.
       - path: (_test\.go|worker/storetest/)
         linters: [forbidigo]
         text: time\.Sleep

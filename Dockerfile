@@ -1,19 +1,22 @@
-# Builds without BuildKit too (older docker, podman, buildah): no cache mounts, no here-documents, no syntax line. ACR Tasks,
-# which is az acr build, does not understand --platform in a FROM line: see docs/deploy.md for the command that takes it out.
-# With BuildKit the compiler runs on the builder's own platform and cross-compiles; elsewhere BUILDPLATFORM is unset.
+# Also builds without BuildKit (older docker, podman, buildah), so it uses no cache mounts, heredocs
+# or syntax directive. With BuildKit the compiler runs natively and cross-compiles; elsewhere
+# BUILDPLATFORM is unset. ACR Tasks (az acr build) does not support the --platform flag: see
+# docs/deploy.md for a command that removes it.
 #
-# Another program: --build-arg PACKAGE=./cmd/payments --build-arg TITLE=payments. The digest is that of the index of all platforms.
-# The image is no build argument, since Dependabot, which keeps it up to date, does not read those. A mirror: see docs/deploy.md.
+# To build another program: --build-arg PACKAGE=./cmd/payments --build-arg TITLE=payments.
+#
+# The digest pins the multi-platform index. The base image is not a build argument, because
+# Dependabot cannot update those. To use a mirror, see docs/deploy.md.
 FROM --platform=${BUILDPLATFORM:-linux/amd64} docker.io/library/golang:1.26.8-bookworm@sha256:a688600ca24f8a4d3ca77f95b0dd40704a9fc787c826660eb7ba0b641b8b175d AS build
 WORKDIR /src
 ENV CGO_ENABLED=0 GOFLAGS=-mod=readonly GOTOOLCHAIN=local
 
-# The modules are a layer of their own: a change of code alone does not download them again.
+# A separate layer keeps the modules cached when only code changes.
 COPY go.mod go.sum ./
 RUN go mod download
 
 COPY . .
-# No default values here: BuildKit would take them instead of the platform it builds for.
+# Defaults here would override BuildKit's target platform.
 ARG TARGETOS
 ARG TARGETARCH
 ARG PACKAGE=./cmd/orderworker
@@ -27,31 +30,31 @@ ARG VERSION=dev
 ARG REVISION=unknown
 ARG CREATED=unknown
 LABEL org.opencontainers.image.title="${TITLE}" \
-      org.opencontainers.image.description="Stores what each message of an Azure Service Bus queue asks for in Azure Cosmos DB, once" \
+      org.opencontainers.image.description="Effectively-once consumer from Azure Service Bus to Azure Cosmos DB" \
       org.opencontainers.image.source="https://github.com/orderworker/orderworker" \
       org.opencontainers.image.licenses="MIT" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}" \
       org.opencontainers.image.created="${CREATED}"
 
-# The roots of trust are those of the build image. Nothing else is needed: no shell, no package manager, no time zones.
+# CA certificates come from the build image. No shell, package manager or time zone data is needed.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY THIRD-PARTY-NOTICES LICENSE /
 COPY --from=build /out/worker /worker
 
-# Fits the smallest size that infra/ deploys (0.5 GiB); set it to about 80 % of a larger limit. The number of threads
-# follows the CPU limit of the container by itself.
+# GOMEMLIMIT fits the smallest size in infra/ (0.5 GiB). Use about 80% of a larger memory limit.
+# GOMAXPROCS follows the container's CPU limit automatically.
 ENV GOMEMLIMIT=400MiB \
     WORKER_HEALTH_ADDRESS=:8080
 
-# A number, since there is no list of users here. The file system may be read-only: nothing is written.
+# A numeric UID, because there is no /etc/passwd. The file system may be read-only.
 USER 65532:65532
 EXPOSE 8080
 STOPSIGNAL SIGTERM
 
-# Container Apps and Kubernetes have probes of their own and do not look at this; docker and compose do.
+# For Docker and Compose. Container Apps and Kubernetes ignore it and use their own probes.
 HEALTHCHECK --interval=15s --timeout=10s --start-period=10s --retries=3 CMD ["/worker", "healthcheck"]
 
-# Exec form: a shell as the first process would swallow SIGTERM.
+# Exec form: a shell as PID 1 would swallow SIGTERM.
 ENTRYPOINT ["/worker"]
 CMD ["run"]

@@ -24,7 +24,7 @@ type resourceNames = {
   @description('Identity that the code uses.')
   workerIdentity: string
 
-  @description('Identity that pulls the image and reads the length of the queue.')
+  @description('Identity that pulls the image and reads the queue length.')
   platformIdentity: string
 
   @description('Log Analytics workspace.')
@@ -53,7 +53,7 @@ func checked(what string, name string) string =>
 @export()
 func checkedTopic(queueName string, topicName string, subscriptionName string) string =>
   empty(topicName) != empty(subscriptionName)
-    ? fail('A topic and a subscription of it go together: set both SERVICEBUS_TOPIC and SERVICEBUS_SUBSCRIPTION, or none.')
+    ? fail('Set both SERVICEBUS_TOPIC and SERVICEBUS_SUBSCRIPTION, or neither.')
     : !empty(topicName) && !contains(['', 'orders'], queueName)
         ? fail('SERVICEBUS_QUEUE and SERVICEBUS_TOPIC are both set. Keep one: a queue, or a topic with a subscription.')
         : topicName

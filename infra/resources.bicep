@@ -134,7 +134,7 @@ var allTags = union(tags, {
 })
 var topic = checkedTopic(queueName, topicName, subscriptionName)
 var subscriptionNames = empty(topic)
-  ? empty(moreConsumers) ? [] : fail('moreConsumers read a topic: set SERVICEBUS_TOPIC too.')
+  ? empty(moreConsumers) ? [] : fail('moreConsumers requires a topic: set SERVICEBUS_TOPIC too.')
   : union([subscriptionName], moreConsumers)
 var publicAccess = privateNetworking ? 'Disabled' : 'Enabled'
 

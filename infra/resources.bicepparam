@@ -1,6 +1,6 @@
 using './resources.bicep'
 
-// For a deployment into a resource group that exists.
+// Deploys into an existing resource group.
 //
 // Every variable has a default, so az needs none of them. azd sets the environment, the location
 // and AZURE_PRINCIPAL_ID. In a pipeline that is the pipeline's identity, so name the operator

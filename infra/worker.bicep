@@ -129,14 +129,14 @@ param privateNetworking bool = false
 // Fail early on the placeholder from worker.bicepparam. Container Apps would try to pull it for 15
 // minutes.
 var chosenImage = image == 'orderworker:none'
-  ? fail('There is no image: azd deploy builds one, or set SERVICE_WORKER_IMAGE_NAME to one that the registry has.')
+  ? fail('There is no image: azd deploy builds one, or set SERVICE_WORKER_IMAGE_NAME to an image in the registry.')
   : image
 
 var isGuest = !contains(['', programName], hostProgram)
 var names = namesFor(subscription().subscriptionId, isGuest ? hostProgram : programName, environmentName, location)
 var appName = namesFor(subscription().subscriptionId, programName, environmentName, location).app
 var topic = isGuest && empty(topicName)
-  ? fail('Two programs would share one queue and each get a part of its messages: hostProgram takes a topic.')
+  ? fail('hostProgram requires a topic: two programs on one queue would compete for its messages.')
   : checkedTopic(queueName, topicName, subscriptionName)
 var allTags = union(tags, {
   'azd-env-name': environmentName

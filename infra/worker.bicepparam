@@ -1,7 +1,7 @@
 using './worker.bicep'
 
-// azd sets the environment, and the image once it has pushed it; the ids and names below it are outputs of main.bicep,
-// which azd keeps.
+// azd sets the environment, and the image after pushing it. The IDs and names that follow are
+// outputs of main.bicep, which azd stores.
 param programName = readEnvironmentVariable('ORDERWORKER_PROGRAM', 'orderworker')
 param hostProgram = readEnvironmentVariable('ORDERWORKER_HOST_PROGRAM', '')
 param environmentName = readEnvironmentVariable('AZURE_ENV_NAME', 'dev')

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Runs small programs on the unmodified clients of Azure for other languages against devenv on free ports: JavaScript, Python
-# and Java, for Service Bus and Cosmos DB. What has no runtime here is skipped, and the last line says so. The packages are
-# pinned beside the programs, in testenv/clients, and installed into a cache.
+# Runs the official JavaScript, Python and Java SDKs for Service Bus and Cosmos DB against devenv.
+# A language without a runtime is skipped and listed in the summary. Package versions are pinned in
+# testenv/clients and installed into a cache.
 #
 #   scripts/clients.sh               all languages
-#   scripts/clients.sh js python     these
+#   scripts/clients.sh js python     selected languages
 #   CLIENTS_REQUIRED=1 ...           a skipped language is a failure
-#   CLIENTS_CACHE=folder ...         where packages are kept
+#   CLIENTS_CACHE=folder ...         package cache
 set -uo pipefail
 cd "$(dirname "$0")/.."
 sources=$PWD/testenv/clients
@@ -15,7 +15,7 @@ logs=$(mktemp -d)
 server=
 trap '[ -z "$server" ] || kill "$server" 2>/dev/null; rm -rf "$logs"' EXIT
 
-# serve starts devenv on ports that are free, and exports where it is.
+# serve starts devenv on free ports and exports its addresses.
 serve() {
 	for _ in 1 2 3 4 5 6 7 8 9 10; do
 		./bin/devenv --port-offset $((1000 + RANDOM)) --config "$sources/config.json" >"$logs/devenv" 2>"$logs/refusals" &
@@ -36,7 +36,7 @@ serve() {
 	return 1
 }
 
-# fresh reports whether a language's packages are those that its file asks for, and otherwise begins their folder anew.
+# fresh reports whether a language's cached packages are current, and clears the cache if not.
 fresh() { # language, file
 	cmp -s "$sources/$1/$2" "$cache/$1/installed" && return 0
 	rm -rf "${cache:?}/$1"
@@ -47,11 +47,11 @@ fresh() { # language, file
 installed() { cp "$sources/$1/$2" "$cache/$1/installed"; }
 
 missing() { # commands
-	for c in "$@"; do command -v "$c" >/dev/null || { echo "there is no $c"; return 0; }; done
+	for c in "$@"; do command -v "$c" >/dev/null || { echo "$c is not installed"; return 0; }; done
 	return 1
 }
 
-# Each prepare_ function says on its output why the language cannot be tried, and then fails.
+# A prepare_ function prints the reason and fails if its language cannot be tested.
 prepare_js() {
 	missing node npm && return 1
 	fresh js package.json && return 0
@@ -129,7 +129,7 @@ for l in $ran; do
 	cat "$logs/$l"
 	[ "$(cat "$logs/$l.code")" = 0 ] || failed="$failed $l"
 done
-echo "clients: tried:${ran:- none}; failed:${failed:- none}; skipped:${skipped:- none}"
+echo "clients: ran:${ran:- none}; failed:${failed:- none}; skipped:${skipped:- none}"
 [ -z "$failed" ] || exit 1
-[ -n "$ran" ] || { echo "clients: NOTHING WAS TRIED" >&2; exit 1; }
+[ -n "$ran" ] || { echo "clients: NO TESTS RAN" >&2; exit 1; }
 [ -z "$skipped" ] || [ -z "${CLIENTS_REQUIRED:-}" ] || exit 1

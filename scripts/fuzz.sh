@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every fuzz target of the module, each for the time given as the first argument (10s).
+# Runs every fuzz target for the duration in the first argument (default 10s).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 time=${1:-10s}

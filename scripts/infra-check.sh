@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
-# Compiles, lints and formats every Bicep file, and compares the committed snapshots with what the templates deploy now.
-# Works offline. Without the Bicep CLI it says that it skipped; with INFRA_REQUIRED=1 that is a failure.
+# Compiles and lints every Bicep file, and checks its formatting and snapshots. Works offline.
+# Without the Bicep CLI the check is skipped, or fails if INFRA_REQUIRED=1.
 # `infra-check.sh update` rewrites formatting and snapshots instead of comparing.
 set -euo pipefail
 cd "$(dirname "$0")/../infra"
 
 if ! command -v bicep >/dev/null; then
 	if [ "${INFRA_REQUIRED:-0}" = 1 ]; then
-		echo "infra: bicep is not on PATH, and INFRA_REQUIRED=1 asks for the check" >&2
+		echo "infra: INFRA_REQUIRED=1, but bicep is not on PATH" >&2
 		exit 1
 	fi
-	echo "infra: SKIPPED, since bicep is not on PATH (https://aka.ms/bicep-install); go test ./infra/... checks what it can without it" >&2
+	echo "infra: SKIPPED: bicep is not on PATH (https://aka.ms/bicep-install); go test ./infra/... runs without it" >&2
 	exit 0
 fi
 
-# The CLI unpacks itself under the home directory and wants ICU, which slim images lack.
+# The CLI unpacks itself under the home directory and needs ICU, which slim images lack.
 export DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1
 update=${1:-}
 failed=0
@@ -72,4 +72,4 @@ for file in snapshots/*.bicepparam; do
 done
 
 [ "$failed" = 0 ] || exit 1
-echo "infra: $(ls *.bicep modules/*.bicep | wc -l) templates, $(ls *.bicepparam snapshots/*.bicepparam | wc -l) parameter files and $(ls snapshots/*.snapshot.json | wc -l) snapshots are in order"
+echo "infra: $(ls *.bicep modules/*.bicep | wc -l) templates, $(ls *.bicepparam snapshots/*.bicepparam | wc -l) parameter files and $(ls snapshots/*.snapshot.json | wc -l) snapshots passed"

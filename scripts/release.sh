@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# Builds the archives of a release into dist/, with their checksums and the list of changes. The same commit gives the same
-# archives. Publishing and signing are the release workflow's.
+# Builds reproducible release archives into dist/, with checksums and a change list. The release
+# workflow signs and publishes them.
 #
-#   VERSION=v0.1.0 scripts/release.sh    a release: the commit must carry that tag, and nothing may be changed
-#   scripts/release.sh                   a dry run: the version is what git describes
-#   PLATFORMS=linux/amd64 scripts/release.sh    of fewer platforms; this machine must be among them
+#   VERSION=v0.1.0 scripts/release.sh    a release: requires a clean checkout of that tag
+#   scripts/release.sh                   a dry run: the version comes from git describe
+#   PLATFORMS=linux/amd64 scripts/release.sh    selected platforms, including the host's
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=${VERSION:-$(git describe --tags --always --dirty)}
 if [ -n "${VERSION:-}" ]; then
 	[[ $version =~ ^v0\.[0-9]+\.[0-9]+$ ]] || { echo "release: $version is not v0.N.N" >&2; exit 1; }
 	[ "$(git describe --tags --exact-match --match "$version")" = "$version" ] && [ -z "$(git status --porcelain)" ] ||
-		{ echo "release: the commit is not the tag $version, or files are changed" >&2; exit 1; }
+		{ echo "release: HEAD is not tagged $version, or the working tree has changes" >&2; exit 1; }
 fi
 
 rm -rf dist
@@ -24,7 +24,7 @@ for platform in ${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 w
 	CGO_ENABLED=0 GOOS=$os GOARCH=$arch go build -buildvcs=true -trimpath -ldflags "-s -w -X main.version=$version" -o "dist/$name/" ./cmd/...
 	git ls-files -z LICENSE THIRD-PARTY-NOTICES README.md CHANGELOG.md SECURITY.md ':(glob)docs/*' |
 		tar --null -T - -cf - | tar -C "dist/$name" -xf -
-	# Owner, order and time are fixed, so that the archive depends on nothing but the commit.
+	# Fix the owner, order and time, so the archive is reproducible.
 	tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$epoch" -C dist -cf - "$name" | gzip -n >"dist/$name.tar.gz"
 	rm -r "dist/$name"
 done
@@ -32,9 +32,9 @@ done
 
 previous=$(git describe --tags --abbrev=0 HEAD^ 2>/dev/null || true)
 {
-	echo "# Changes of $version"
+	echo "# Changes in $version"
 	echo
-	echo "What an operator must know is in CHANGELOG.md. All commits${previous:+ since $previous}:"
+	echo "See CHANGELOG.md for changes that affect operators. All commits${previous:+ since $previous}:"
 	echo
 	git log --no-merges --format='- %s (%h)' ${previous:+"$previous..HEAD"}
 } >dist/CHANGES.md
@@ -45,9 +45,9 @@ unpacked=$(mktemp -d)
 trap 'rm -rf "$unpacked"' EXIT
 tar -xzf "dist/$host.tar.gz" -C "$unpacked" --strip-components=1
 (cd "$unpacked" && ./orderworker capacity --rate 100 --prices docs/prices.json && ./devenv demo) | tail -n 1
-said=$("$unpacked/orderworker" version)
-case $said in
-"orderworker $version commit $(git rev-parse HEAD) of "*) echo "release: $said" ;;
-*) echo "release: the program says $said, without the commit; Go does not read it in a linked worktree of git, only in a clone" >&2; exit 1 ;;
+reported=$("$unpacked/orderworker" version)
+case $reported in
+"orderworker $version commit $(git rev-parse HEAD) of "*) echo "release: $reported" ;;
+*) echo "release: version '$reported' lacks the commit; build in a clone, not a linked worktree" >&2; exit 1 ;;
 esac
 (cd dist && sha256sum --check --quiet SHA256SUMS && ls -l)

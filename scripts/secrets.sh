@@ -1,24 +1,24 @@
 #!/usr/bin/env bash
-# Searches the whole history, and what is not committed yet, for keys and connection strings, with gitleaks and .gitleaks.toml.
-# Found secrets are printed redacted. First it makes sure that made-up ones would be found, and the emulator's published key not.
+# Scans the history and uncommitted changes for secrets with gitleaks, and prints findings redacted.
+# It first checks that .gitleaks.toml detects random keys and allows the emulator's published key.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 if [ "$(git rev-parse --is-shallow-repository)" = true ]; then
-	echo "secrets: this clone has only a part of the history: git fetch --unshallow" >&2
+	echo "secrets: this is a shallow clone; run git fetch --unshallow" >&2
 	exit 1
 fi
 
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
-# Of a pinned version, whose content the checksum database vouches for.
+# The checksum database verifies the pinned version.
 GOBIN=$bin go install github.com/zricethezav/gitleaks/v8@v8.30.1 ||
-	{ echo "secrets: gitleaks could not be built; it is fetched by the Go module proxy" >&2; exit 1; }
+	{ echo "secrets: cannot build gitleaks; check access to the Go module proxy" >&2; exit 1; }
 leaks() { "$bin/gitleaks" "$@" --config .gitleaks.toml --no-banner --no-color --redact --log-level error; }
 
 random() { head -c "$1" /dev/urandom | base64 -w0; }
 for made_up in "Endpoint=sb://shop.servicebus.windows.net/;SharedAccessKeyName=k;SharedAccessKey=$(random 32)" "key: $(random 64)"; do
 	if leaks stdin <<<"$made_up"; then
-		echo "secrets: a made-up key was not found, so the rules are wrong" >&2
+		echo "secrets: a test key was not detected; check .gitleaks.toml" >&2
 		exit 1
 	fi
 done

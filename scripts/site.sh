@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Builds the site into bin/site/html, with the packages that site/requirements.txt pins by hash, in an environment of their
-# own. A warning, a dead link, or anything that a reader's browser would fetch from elsewhere is a failure.
+# Builds the site into bin/site/html, in a virtual environment with the hash-pinned packages from
+# site/requirements.txt. Warnings, broken links and third-party resources fail the build.
 #
-#   SITE_CACHE=folder scripts/site.sh    where the packages are kept
+#   SITE_CACHE=folder scripts/site.sh    package cache
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cache=${SITE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/orderworker/site}
 
 if ! python3 -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 10))' 2>/dev/null; then
-	echo "site: the site is built with python3 of version 3.10 or newer and its modules venv and ensurepip, which are missing here" >&2
+	echo "site: needs Python 3.10 or newer with the venv and ensurepip modules" >&2
 	exit 1
 fi
 if ! cmp -s site/requirements.txt "$cache/installed"; then
@@ -23,10 +23,10 @@ python3 site/pages.py bin/site/pages
 cp site/zensical.toml bin/site/
 "$cache/bin/zensical" build --strict --clean --config-file bin/site/zensical.toml
 
-# Links may go elsewhere; scripts, styles, pictures and fonts may not.
+# External links are allowed. External scripts, styles, images and fonts are not.
 if grep -rnoE --include='*.html' '<(script|img|iframe|source)[^>]* src="?(https?:)?//[^" >]*|<link[^>]* rel="?(stylesheet|preconnect|icon)"?[^>]* href="?(https?:)?//[^" >]*' bin/site/html ||
 	grep -rnoE --include='*.css' '(url\(|@import )["'\'']?(https?:)?//[^)]*' bin/site/html; then
-	echo "site: this would be fetched from elsewhere" >&2
+	echo "site: the resources above would load from another origin" >&2
 	exit 1
 fi
 echo "site: $(find bin/site/html -name '*.html' | wc -l) pages; to read them: python3 -m http.server --directory bin/site/html"

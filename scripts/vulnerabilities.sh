@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Looks for known vulnerabilities that the code reaches. The database is vuln.go.dev, or a copy of it:
+# Checks for known vulnerabilities in reachable code, using vuln.go.dev or a mirror:
 #
 #   VULNDB=file:///path/to/a/copy scripts/vulnerabilities.sh
 set -uo pipefail
@@ -10,7 +10,7 @@ code=0
 go run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ${VULNDB:+-db "$VULNDB"} ./... 2> >(tee "$errors" >&2) || code=$?
 wait
 if grep -q 'fetching vulnerabilities' "$errors"; then
-	echo "vulnerabilities: NOTHING WAS CHECKED, since the database ${VULNDB:-https://vuln.go.dev} cannot be read from here." >&2
-	echo "vulnerabilities: run it where it can be, or set VULNDB to a mirror. The job of that name in the test workflow runs it for every change." >&2
+	echo "vulnerabilities: NOTHING WAS CHECKED: cannot reach ${VULNDB:-https://vuln.go.dev}." >&2
+	echo "vulnerabilities: check network access, or set VULNDB to a mirror. The test workflow also runs this check." >&2
 fi
 exit "$code"

@@ -1,4 +1,4 @@
-# A pushed tag v0.x.y becomes a release: binaries, checksums, bill of materials, signed image. See docs/releases.md.
+# Releases a pushed v0.x.y tag: binaries, checksums, SBOM and a signed image. See docs/releases.md.
 name: release
 on:
   push: {tags: ["v*"]}

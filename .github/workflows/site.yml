@@ -1,4 +1,4 @@
-# The pages of docs/ as a site on GitHub Pages, which must be set to deploy from Actions once. A pull request only builds it.
+# Publishes docs/ to GitHub Pages, whose source must be set to Actions. Pull requests only build it.
 name: site
 on:
   push: {branches: [main]}

@@ -57,7 +57,7 @@ type metricRule = {
   @maxValue(4)
   severity: int
 
-  @description('Resource that is watched.')
+  @description('Resource to monitor.')
   scope: string
 
   @description('Length of the window.')
@@ -81,7 +81,7 @@ type metricCriterion = {
   @description('Comparison with the threshold.')
   operator: 'GreaterThan' | 'LessThanOrEqual'
 
-  @description('Number to compare with.')
+  @description('Threshold value.')
   threshold: int
 
   @description('Dimension filter.')
@@ -101,7 +101,7 @@ type logRule = {
   @maxValue(4)
   severity: int
 
-  @description('Query; {app} stands for the name of the container app.')
+  @description('KQL query. {app} is replaced with the container app name.')
   query: string
 
   @description('Length of the window.')
@@ -111,7 +111,7 @@ type logRule = {
   @minValue(0)
   threshold: int
 
-  @description('Whether the alert resolves itself when the rows are gone. One that does not is notified at most every ten minutes.')
+  @description('Whether the alert resolves automatically. Otherwise it notifies at most every ten minutes.')
   autoMitigate: bool
 }
 

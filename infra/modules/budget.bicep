@@ -1,4 +1,4 @@
-metadata description = 'Monthly budget of the resource group, with a notice when it is nearly used up.'
+metadata description = 'Monthly budget for the resource group, with a notification when it is nearly spent.'
 
 @description('Name of the budget.')
 param budgetName string

@@ -300,14 +300,14 @@ resource lock 'Microsoft.Authorization/locks@2020-05-01' = if (deleteLock) {
   }
 }
 
-#disable-next-line use-recent-api-versions // the newest version of this type is a preview; the only stable one lacks dedicated tables
+#disable-next-line use-recent-api-versions // the only stable version lacks dedicated tables
 resource diagnostics 'Microsoft.Insights/diagnosticSettings@2021-05-01-preview' = {
   name: 'workspace'
   scope: account
   properties: {
     workspaceId: workspaceId
     logAnalyticsDestinationType: 'Dedicated'
-    // DataPlaneRequests would log every operation and cost more than the orders themselves: switch it on for an audit.
+    // DataPlaneRequests logs every operation and costs more than the writes. Enable it only for audits.
     logs: [
       {
         category: 'ControlPlaneRequests'

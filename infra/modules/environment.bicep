@@ -27,7 +27,7 @@ param applicationInsightsName string
 var telemetryAgent = !empty(applicationInsightsName)
 
 var commonProperties = {
-  // Without a workload profile the environment is of the older kind, which lacks parts of the identity settings.
+  // Without a workload profile, this would be a legacy environment that lacks some identity settings.
   workloadProfiles: [
     {
       name: 'Consumption'
@@ -58,7 +58,7 @@ resource applicationInsights 'Microsoft.Insights/components@2020-02-02' existing
   name: applicationInsightsName
 }
 
-#disable-next-line use-recent-api-versions // only previews know the telemetry agent
+#disable-next-line use-recent-api-versions // only preview versions support the telemetry agent
 resource managedEnvironmentWithAgent 'Microsoft.App/managedEnvironments@2025-10-02-preview' = if (telemetryAgent) {
   name: managedEnvironmentName
   location: location
@@ -67,7 +67,7 @@ resource managedEnvironmentWithAgent 'Microsoft.App/managedEnvironments@2025-10-
     appInsightsConfiguration: {
       connectionString: applicationInsights!.properties.ConnectionString
     }
-    // Application Insights takes traces and logs from the agent, and no metrics.
+    // Application Insights accepts traces and logs from the agent, but not metrics.
     openTelemetryConfiguration: {
       tracesConfiguration: {
         destinations: ['appInsights']
@@ -79,7 +79,7 @@ resource managedEnvironmentWithAgent 'Microsoft.App/managedEnvironments@2025-10-
   })
 }
 
-#disable-next-line use-recent-api-versions // the newest version of this type is a preview; the only stable one lacks dedicated tables
+#disable-next-line use-recent-api-versions // the only stable version lacks dedicated tables
 resource diagnostics 'Microsoft.Insights/diagnosticSettings@2021-05-01-preview' = {
   name: 'workspace'
   scope: managedEnvironment

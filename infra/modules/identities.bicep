@@ -9,7 +9,7 @@ param tags object
 @description('Name of the identity that the code uses.')
 param workerIdentityName string
 
-@description('Name of the identity that pulls the image and reads the length of the queue.')
+@description('Name of the identity that pulls the image and reads the queue length.')
 param platformIdentityName string
 
 resource worker 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' = {

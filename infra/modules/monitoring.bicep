@@ -60,7 +60,7 @@ resource applicationInsights 'Microsoft.Insights/components@2020-02-02' = if (te
   properties: {
     Application_Type: 'other'
     WorkspaceResourceId: workspace.id
-    // The agent of Container Apps cannot sign in with an identity.
+    // The Container Apps agent does not support managed identities.
     DisableLocalAuth: false
   }
 }

@@ -84,17 +84,17 @@ resource links 'Microsoft.Network/privateDnsZones/virtualNetworkLinks@2024-06-01
   }
 ]
 
-@description('Resource ID of the subnet of the Container Apps environment.')
+@description('Resource ID of the Container Apps subnet.')
 output environmentSubnetId string = network::environmentSubnet.id
 
-@description('Resource ID of the subnet of the private endpoints.')
+@description('Resource ID of the private endpoint subnet.')
 output endpointSubnetId string = network::endpointSubnet.id
 
-@description('Resource ID of the DNS zone of Service Bus.')
+@description('Resource ID of the Service Bus DNS zone.')
 output serviceBusZoneId string = zones[0].id
 
-@description('Resource ID of the DNS zone of Cosmos DB.')
+@description('Resource ID of the Cosmos DB DNS zone.')
 output cosmosZoneId string = zones[1].id
 
-@description('Resource ID of the DNS zone of the registry.')
+@description('Resource ID of the registry DNS zone.')
 output registryZoneId string = zones[2].id

@@ -255,7 +255,7 @@ resource lock 'Microsoft.Authorization/locks@2020-05-01' = if (deleteLock) {
   }
 }
 
-#disable-next-line use-recent-api-versions // the newest version of this type is a preview; the only stable one lacks categoryGroup
+#disable-next-line use-recent-api-versions // the only stable version lacks categoryGroup
 resource diagnostics 'Microsoft.Insights/diagnosticSettings@2021-05-01-preview' = {
   name: 'workspace'
   scope: namespace

@@ -14,13 +14,13 @@ param sessions bool
 
 @description('A role assignment.')
 type grant = {
-  @description('Object id.')
+  @description('Object ID of the principal.')
   principalId: string
 
-  @description('Kind of the principal.')
+  @description('Principal type.')
   principalType: 'User' | 'Group' | 'ServicePrincipal'
 
-  @description('Id of a built-in role.')
+  @description('ID of a built-in role.')
   roleId: string
 }
 

@@ -1,6 +1,6 @@
 using '../main.bicep'
 
-// What a production environment may look like: private, reserved throughput, zones, alerts and a budget.
+// A production example: private networking, provisioned throughput, zones, alerts and a budget.
 param environmentName = 'production'
 param location = 'westeurope'
 param tags = {

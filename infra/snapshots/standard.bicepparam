@@ -1,5 +1,5 @@
 using '../main.bicep'
 
-// What main.bicep deploys by default, with every value pinned that would change from day to day or place to place.
+// The defaults of main.bicep, with time- and location-dependent values pinned.
 param environmentName = 'standard'
 param location = 'westeurope'

@@ -1,6 +1,6 @@
 using '../main.bicep'
 
-// The telemetry agent, the fallbacks for roles, an operator who sends too, and another program than this repository's.
+// The telemetry agent, role fallbacks, an operator who is also a producer, and a custom program.
 param programName = 'payments'
 param queueName = 'payments'
 param databaseName = 'ledger'

@@ -1,6 +1,6 @@
 using '../worker.bicep'
 
-// Every optional setting at once, and another program than the one of this repository.
+// All optional settings, with a custom program.
 param programName = 'payments'
 param environmentName = 'production'
 param queueName = 'payments'

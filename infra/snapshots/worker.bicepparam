@@ -1,6 +1,6 @@
 using '../worker.bicep'
 
-// What worker.bicep deploys by default.
+// The defaults of worker.bicep.
 param environmentName = 'standard'
 param location = 'westeurope'
 param image = 'registry.example/orderworker:1.0.0'

@@ -21,6 +21,15 @@ func redated(text string) string {
 	return regexp.MustCompile(`\b20\d\d-\d\d-\d\d([T"])`).ReplaceAllString(text, yesterday+"$1")
 }
 
+// deadLetters reads a baseline's file of dead letters. They name the account that they were
+// processed against, whose port was random, so that is replaced with the port of d.
+func (d deployment) deadLetters(t *testing.T, dir, name string) string {
+	port := captures(`(?m)^COSMOS_ENDPOINT=.*:(\d+)`, strings.Join(d.Environ(), "\n"))
+	require.Len(t, port, 1)
+
+	return regexp.MustCompile(`localhost:\d+`).ReplaceAllString(redated(read(t, dir, name)), "localhost:"+port[0])
+}
+
 // eachBaseline runs test with the current version on the documents of each release.
 func eachBaseline(t *testing.T, test func(t *testing.T, d deployment, dir string)) {
 	t.Parallel()
@@ -78,7 +87,7 @@ func TestCompat_JournalPreventsASecondResubmit(t *testing.T) {
 		require.Len(t, decode[[]any](t, d.run("", "deadletter log -o json")), entries)
 
 		d.run(messages(plain, "d7"), "send") // the copy that the release resubmitted
-		d.run(redated(read(t, dir, "archive.jsonl")),
+		d.run(d.deadLetters(t, dir, "archive.jsonl"),
 			"deadletter import - --as resubmit --ttl 1h --execute --accept-unknown-program"+audit)
 
 		counts, err := d.Broker.Counts(d.queue)
@@ -90,7 +99,7 @@ func TestCompat_JournalPreventsASecondResubmit(t *testing.T) {
 func TestCompat_DeadLettersKeepTheirVerdicts(t *testing.T) {
 	eachBaseline(t, func(t *testing.T, d deployment, dir string) {
 		// Messages that carry dead-letter properties are reviewed as forwarded dead letters.
-		d.run(redated(read(t, dir, "export.jsonl")), "send")
+		d.run(d.deadLetters(t, dir, "export.jsonl"), "send")
 
 		type row struct{ Verdict string }
 		require.Equal(t, []row{{"conflict"}, {"unreadable"}, {"already-applied"}, {"never-applied"}},
@@ -98,7 +107,7 @@ func TestCompat_DeadLettersKeepTheirVerdicts(t *testing.T) {
 		require.Len(t, decode[[]row](t, d.run("", "deadletter list --forwarded -o json --verdict", "never applied")), 1)
 		require.NotEmpty(t, decode[[]any](t, d.run("", "deadletter list --forwarded -o json --group age")))
 
-		d.run("", "deadletter import --execute --accept-unknown-program"+audit, filepath.Join(dir, "archive.jsonl"))
+		d.run(d.deadLetters(t, dir, "archive.jsonl"), "deadletter import - --execute --accept-unknown-program"+audit)
 		require.Contains(t, d.orders(), "d7")
 	})
 }

@@ -63,9 +63,9 @@ func TestReprocess_KeepsUncommittedMessage(t *testing.T) {
 		out := w.act(command(deadletter.Reprocess), rejected)[0]
 		require.Equal(t, deadletter.Rejected, out.Result)
 		require.Equal(t, "TestRejects: for the test", out.Detail)
-		require.Equal(t, servicebus.Counts{Active: 3, Bytes: w.count(dead).Bytes}, w.count(dead), "each is free for others again")
+		require.Equal(t, servicebus.Counts{Active: 3, Bytes: w.count(dead).Bytes}, w.count(dead), "all locks are released")
 		require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Failed}, w.journal.states(rejected))
-		require.Empty(t, w.journal.states(taken), "what is refused was never begun")
+		require.Empty(t, w.journal.states(taken), "a refused action is not journalled")
 		require.Equal(t, 1, w.mem.Len())
 	})
 }
@@ -77,7 +77,7 @@ func TestDiscard_JournalsFirst(t *testing.T) {
 		w.journal.Fail = func(deadletter.Entry) error { return errTest }
 		out := w.act(command(deadletter.Discard), n)[0]
 		require.Equal(t, deadletter.Broken, out.Result)
-		require.Equal(t, 1, w.count(dead).Active, "what cannot be recorded is not done")
+		require.Equal(t, 1, w.count(dead).Active, "an action that cannot be journalled has no effect")
 		w.journal.Fail = nil
 		require.Equal(t, deadletter.Discarded, w.act(command(deadletter.Discard), n)[0].Result)
 		require.Zero(t, w.count(dead).Total())
@@ -189,7 +189,7 @@ func TestResubmit_RejectedWithinDuplicateWindow(t *testing.T) {
 		require.Equal(t, 1, w.count(dead).Active)
 		time.Sleep(5*time.Minute + time.Second)
 		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), n)[0].Result)
-		require.Equal(t, 1, w.count("orders").Active, "the broker has taken it")
+		require.Equal(t, 1, w.count("orders").Active, "the broker accepted the copy")
 	})
 }
 
@@ -206,7 +206,7 @@ func TestResubmit_ExpiredNeedsNewTTL(t *testing.T) {
 		o.Choice.NewTTL = deadletter.TTL(time.Hour)
 		require.Equal(t, deadletter.Resubmitted, w.act(o, n)[0].Result)
 		time.Sleep(30 * time.Minute)
-		require.Equal(t, 1, w.count("orders").Active, "it lives its new life")
+		require.Equal(t, 1, w.count("orders").Active, "the copy has the new TTL")
 	})
 }
 
@@ -217,9 +217,9 @@ func TestResubmit_DropsAddedPropertiesIfTooLarge(t *testing.T) {
 		want    deadletter.Result
 		counted bool
 	}{
-		"there is room": {limit - 2000, deadletter.Resubmitted, true},
-		"there is room without the own additions": {limit - 90, deadletter.Resubmitted, false},
-		"there is no room":                        {limit - 30, deadletter.Refused, false},
+		"fits":                             {limit - 2000, deadletter.Resubmitted, true},
+		"fits without resubmit properties": {limit - 90, deadletter.Resubmitted, false},
+		"too large":                        {limit - 30, deadletter.Refused, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{broker: func(o *servicebus.Options) { o.MaxMessageSize = limit }}, func(t *testing.T, w *world) {
@@ -246,8 +246,8 @@ func TestResubmit_RecoversFromLostSendResponse(t *testing.T) {
 		want       deadletter.Result
 		sent, left int
 	}{
-		"the copy was taken": {fault.On(history.Send).After(fault.DropReply()), deadletter.Resubmitted, 1, 0},
-		"it was not":         {fault.On(history.Send).Before(fault.DropReply()), deadletter.Broken, 0, 1},
+		"copy accepted": {fault.On(history.Send).After(fault.DropReply()), deadletter.Resubmitted, 1, 0},
+		"copy lost":     {fault.On(history.Send).Before(fault.DropReply()), deadletter.Broken, 0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(t *testing.T, w *world) {
@@ -266,7 +266,7 @@ func TestAct_RecoversFromLostCompleteResponse(t *testing.T) {
 	for name, rule := range map[string]*fault.Rule{
 		"after the effect":  fault.On(history.Complete).After(fault.DropReply()),
 		"before the effect": fault.On(history.Complete).Before(fault.DropReply()),
-		"no answer":         fault.On(history.Complete).After(fault.Action{Kind: fault.Silence}),
+		"no response":       fault.On(history.Complete).After(fault.Action{Kind: fault.Silence}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(t *testing.T, w *world) {
@@ -289,7 +289,7 @@ func TestAct_ReportsFailedRemoval(t *testing.T) {
 		require.Contains(t, out.Detail, "The documents are stored, but the dead letter is still there")
 		require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Failed}, w.journal.states(n))
 		w.faults.Clear()
-		require.Equal(t, deadletter.Duplicate, w.act(command(deadletter.Reprocess), n)[0].Result, "doing it again only finishes")
+		require.Equal(t, deadletter.Duplicate, w.act(command(deadletter.Reprocess), n)[0].Result, "a repeat only removes the dead letter")
 	})
 }
 
@@ -354,7 +354,7 @@ func TestLocks_RenewedDuringSlowStore(t *testing.T) {
 		go func() { done <- w.act(command(deadletter.Reprocess), n) }()
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()
-		require.Equal(t, 2, w.count(dead).Locked, "it waits for the store with everything held")
+		require.Equal(t, 2, w.count(dead).Locked, "locks are held during the outage")
 		w.store.Up()
 		require.Equal(t, deadletter.Applied, (<-done)[0].Result)
 		require.Zero(t, w.history.Count(func(e history.Event) bool { return e.Op == history.LockExpired }))
@@ -404,7 +404,7 @@ func TestLocks_WaitForOtherHolder(t *testing.T) {
 		held, err := other.Lock(t.Context(), 1, time.Second)
 		require.NoError(t, err)
 		require.Len(t, held, 1)
-		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result, "its lock ends within the patience")
+		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result, "the other lock expires within the wait limit")
 
 		n = w.bury("X", message("m2", `{"a":1}`))
 		held, err = other.Lock(t.Context(), 1, time.Second)

@@ -106,7 +106,7 @@ func TestApply_IsIdempotent(t *testing.T) {
 		require.Equal(t, map[deadletter.Result]int{deadletter.Discarded: 3, deadletter.Applied: 3}, s.Counts)
 		require.Equal(t, 6, s.Settled())
 		require.Equal(t, deadletter.Summary{Steps: 6, Counts: s.Counts}, last)
-		require.Equal(t, 7, w.count(dead).Active, "conflicts, unreadable ones and what came later")
+		require.Equal(t, 7, w.count(dead).Active, "conflicts, unreadable messages and later arrivals remain")
 		require.Len(t, w.journal.All(), 12)
 		for _, e := range w.journal.All() {
 			require.Equal(t, []string{"p1", "ann", "ticket 7"}, []string{e.Plan, e.Actor, e.Why})
@@ -131,7 +131,7 @@ func TestApply_SkipsChangedVerdict(t *testing.T) {
 		require.NoError(t, w.review.DryRun(t.Context(), a, func(o deadletter.Outcome) { dryRun = append(dryRun, o) }))
 		s := w.applyPlan(a)
 		require.Equal(t, map[deadletter.Result]int{deadletter.Discarded: 3, deadletter.Applied: 1, deadletter.Duplicate: 1, deadletter.Skipped: 1}, s.Counts,
-			"one was applied otherwise, and one as it should be, which leaves only the dead letter to remove")
+			"one became a conflict, and one a duplicate that only needs removing")
 		would := map[deadletter.Result]int{}
 		for _, o := range dryRun {
 			would[o.Result]++
@@ -198,7 +198,7 @@ func TestApply_FailureResetsCanary(t *testing.T) {
 		s := w.applyPlan(a)
 		require.Equal(t, "30 failed", s.Stopped)
 		require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 6, deadletter.Rejected: 30}, s.Counts,
-			"groups of 1 and 5 are clean, one of 20 is not, and from there on every group is of one")
+			"batches of 1 and 5 succeed, the batch of 20 fails, and the size resets to 1")
 		require.Equal(t, 194, w.count(dead).Active)
 	})
 }
@@ -434,6 +434,6 @@ func TestLocks_ForeignLockIsNotLockLimit(t *testing.T) {
 		require.Len(t, killed, 1)
 		o := command(deadletter.Reprocess)
 		o.LockLimit = 150
-		require.Equal(t, deadletter.Applied, w.act(o, killed[0].Sequence)[0].Result, "its lock ends within the patience")
+		require.Equal(t, deadletter.Applied, w.act(o, killed[0].Sequence)[0].Result, "the other lock expires within the wait limit")
 	})
 }

@@ -25,7 +25,7 @@ func detectsTenMinutes(q *servicebus.Queue) {
 
 func TestResubmit_DroppedCopyKeepsDeadLetter(t *testing.T) {
 	inBubble(t, setup{queue: detectsTenMinutes}, func(t *testing.T, w *world) {
-		require.True(t, w.settings.Duplicates.Known, "the settings say that it is off")
+		require.True(t, w.settings.Duplicates.Known, "duplicate detection is configured as disabled")
 		n := w.bury("X", message("m1", `{"a":1}`))
 		for range 2 { // the second time, the send is journalled but its copy is missing
 			out := w.act(command(deadletter.Resubmit), n)[0]
@@ -42,9 +42,9 @@ func TestResubmit_DroppedCopyKeepsDeadLetter(t *testing.T) {
 
 func TestResubmit_FindsCopyAnywhere(t *testing.T) {
 	for name, meanwhile := range map[string]func(w *world){
-		"in a queue with others":       func(w *world) { w.send(300) },
-		"stored by a worker":           func(w *world) { w.apply("m1", `{"a":1}`) },
-		"among the dead letters again": func(w *world) { w.buryAll("X") },
+		"in a queue with others": func(w *world) { w.send(300) },
+		"stored by a worker":     func(w *world) { w.apply("m1", `{"a":1}`) },
+		"dead-lettered again":    func(w *world) { w.buryAll("X") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(t *testing.T, w *world) {
@@ -106,10 +106,10 @@ func TestResubmit_FailedSendWithoutIDKeepsDeadLetter(t *testing.T) {
 		want deadletter.Result
 		left int
 	}{
-		"refused":                    {fault.On(history.Send).Before(fault.Reject("amqp:unauthorized-access")), deadletter.Broken, 1},
-		"lost on its way":            {fault.On(history.Send).Before(fault.DropReply()), deadletter.Broken, 1},
-		"taken, and the answer lost": {fault.On(history.Send).After(fault.DropReply()), deadletter.Resubmitted, 0},
-		"taken":                      {fault.On(history.Renew), deadletter.Resubmitted, 0},
+		"refused":       {fault.On(history.Send).Before(fault.Reject("amqp:unauthorized-access")), deadletter.Broken, 1},
+		"request lost":  {fault.On(history.Send).Before(fault.DropReply()), deadletter.Broken, 1},
+		"response lost": {fault.On(history.Send).After(fault.DropReply()), deadletter.Resubmitted, 0},
+		"taken":         {fault.On(history.Renew), deadletter.Resubmitted, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(t *testing.T, w *world) {
@@ -151,7 +151,7 @@ func (w *world) send(n int) {
 	}
 }
 
-// A message under the same id that came before is not the copy.
+// An earlier message with the same ID is not the copy.
 func TestResubmit_NeedsQueueEnd(t *testing.T) {
 	inBubble(t, setup{}, func(t *testing.T, w *world) {
 		n := w.bury("X", message("m1", `{"a":1}`))

@@ -15,8 +15,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// authorized opens a connection to the embedded Service Bus with a token for the queue. It shares
-// no code with what it tests.
+// authorized connects to the emulator with a token for the queue, independently of the code under test.
 func (w *world) authorized(ctx context.Context) (*amqp.Conn, error) {
 	nc, err := w.Dial(ctx)
 	if err != nil {

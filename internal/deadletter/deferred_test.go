@@ -39,7 +39,7 @@ func TestLocks_ReachDeferredMessages(t *testing.T) {
 
 		began := time.Now()
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), 1)[0].Result)
-		require.Less(t, time.Since(began), 30*time.Second, "nobody waits for a lock")
+		require.Less(t, time.Since(began), 30*time.Second, "no lock wait is needed")
 		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Discard), 2)[0].Result)
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), 2)[0].Result, "the lock was released")
 
@@ -67,6 +67,6 @@ func TestLocks_WaitForLockedDeferredMessage(t *testing.T) {
 		_, err = w.review.Act(ctx, command(deadletter.Reprocess), n)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		w.patience = 2 * time.Minute
-		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result, "the lock of the other one ends")
+		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result, "the other lock expires")
 	})
 }

@@ -28,16 +28,16 @@ func TestExport_RoundTrips(t *testing.T) {
 		encoded  []byte
 		readable bool
 	}{
-		"every field":           {encode(t, withoutCount), true},
-		"a typed id":            {encode(t, &amqp.Message{Properties: &amqp.MessageProperties{MessageID: amqp.UUID{1}}, Value: []byte{1, 2}}), true},
-		"a list":                {odd(t, encode(t, &amqp.Message{Sequence: [][]any{{int32(1), "b"}}})), true},
-		"no body":               {odd(t, nil), true},
-		"symbols":               {symbol, true},
-		"a null body":           {odd(t, []byte{0, 0x53, 0x77, 0x40}), false},
-		"an array":              {odd(t, encode(t, &amqp.Message{Value: []int64{1, 2}})), false},
-		"a decimal":             {odd(t, decimal), false},
-		"control characters":    {odd(t, encode(t, &amqp.Message{ApplicationProperties: map[string]any{"a": "\x1b[31m\u202e\u009b\x7f\U000e0041"}, Data: [][]byte{{0xff, 0}}})), true},
-		"what is no UTF-8 text": {encode(t, &amqp.Message{Properties: &amqp.MessageProperties{MessageID: "a"}, Data: [][]byte{{0xff}, {0xfe}}}), true},
+		"every field":        {encode(t, withoutCount), true},
+		"a typed id":         {encode(t, &amqp.Message{Properties: &amqp.MessageProperties{MessageID: amqp.UUID{1}}, Value: []byte{1, 2}}), true},
+		"a list":             {odd(t, encode(t, &amqp.Message{Sequence: [][]any{{int32(1), "b"}}})), true},
+		"no body":            {odd(t, nil), true},
+		"symbols":            {symbol, true},
+		"a null body":        {odd(t, []byte{0, 0x53, 0x77, 0x40}), false},
+		"an array":           {odd(t, encode(t, &amqp.Message{Value: []int64{1, 2}})), false},
+		"a decimal":          {odd(t, decimal), false},
+		"control characters": {odd(t, encode(t, &amqp.Message{ApplicationProperties: map[string]any{"a": "\x1b[31m\u202e\u009b\x7f\U000e0041"}, Data: [][]byte{{0xff, 0}}})), true},
+		"invalid UTF-8":      {encode(t, &amqp.Message{Properties: &amqp.MessageProperties{MessageID: "a"}, Data: [][]byte{{0xff}, {0xfe}}}), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := deadletter.Parse(tt.encoded)
@@ -89,7 +89,7 @@ func TestImport_AppliesOrSendsOnce(t *testing.T) {
 			require.Equal(t, want, out.Result, out.Detail)
 		}
 
-		require.Equal(t, 1, w.count("orders").Active, "the second time the first is recognised")
+		require.Equal(t, 1, w.count("orders").Active, "a repeated import is not sent again")
 		for _, want := range []deadletter.Result{deadletter.Applied, deadletter.Duplicate} {
 			out := imported(t, w.review, command(deadletter.Reprocess), fixed)
 			require.Equal(t, want, out.Result, out.Detail)
@@ -150,7 +150,7 @@ func TestImport_SendDoesNotCountAsResubmit(t *testing.T) {
 		out := imported(t, w.review, command(deadletter.Resubmit), fixed)
 		require.Equal(t, deadletter.Resubmitted, out.Result, out.Detail)
 		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), n)[0].Result)
-		require.Equal(t, 2, w.count("orders").Active, "what the dead letter says was sent too")
+		require.Equal(t, 2, w.count("orders").Active, "the original content was also sent")
 	})
 }
 
@@ -174,7 +174,7 @@ func TestImport_FindsCopyInRecreatedQueue(t *testing.T) {
 		require.NoError(t, err)
 	})
 
-	inBubble(t, setup{}, func(t *testing.T, w *world) { // in which the copy gets the number that the dead letter had
+	inBubble(t, setup{}, func(t *testing.T, w *world) { // the copy reuses the sequence number
 		l, err := deadletter.ImportLine(line)
 		require.NoError(t, err)
 		out := imported(t, w.review, command(deadletter.Resubmit), l)

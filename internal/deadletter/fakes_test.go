@@ -46,7 +46,7 @@ func mustKey(text string) admission.KeySource {
 	return k
 }
 
-// sendHook does something as soon as a copy is sent.
+// sendHook runs a callback after each send.
 type sendHook struct {
 	deadletter.Broker
 	after func()

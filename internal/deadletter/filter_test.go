@@ -32,21 +32,21 @@ func TestFilter_TextKeyNumberAndNoReason(t *testing.T) {
 			f    deadletter.Filter
 			want string
 		}{
-			"part of the body in any case":      {deadletter.Filter{Text: "zÜRI"}, "1"},
-			"a compressed body":                 {deadletter.Filter{Text: "basel"}, "2"},
-			"a subject":                         {deadletter.Filter{Text: "invoice"}, "1"},
-			"a correlation id":                  {deadletter.Filter{Text: "corr-9"}, "1"},
-			"a session":                         {deadletter.Filter{Text: "desk-7"}, "1"},
-			"a property":                        {deadletter.Filter{Text: "NORTH"}, "2"},
-			"a sequence number":                 {deadletter.Filter{Text: "3"}, "3"},
-			"a text and a verdict":              {deadletter.Filter{Text: "a", Kinds: []deadletter.Kind{deadletter.Unreadable}}, "3"},
-			"nothing like it":                   {deadletter.Filter{Text: "nosuch"}, ""},
-			"how a program writes a map":        {deadletter.Filter{Text: "map"}, ""},
-			"one key, also one that is no JSON": {deadletter.Filter{Key: "a"}, "1 3"},
-			"no reason":                         {deadletter.Filter{Reasons: []string{deadletter.NoReason}}, "2"},
-			"chosen numbers":                    {deadletter.Filter{Sequences: map[int64]bool{3: true, 1: true}}, "1 3"},
-			"chosen numbers and a reason":       {deadletter.Filter{Sequences: map[int64]bool{3: true, 1: true}, Reasons: []string{"Two"}}, "3"},
-			"no numbers that were chosen":       {deadletter.Filter{Sequences: map[int64]bool{}}, ""},
+			"part of the body in any case":     {deadletter.Filter{Text: "zÜRI"}, "1"},
+			"a compressed body":                {deadletter.Filter{Text: "basel"}, "2"},
+			"a subject":                        {deadletter.Filter{Text: "invoice"}, "1"},
+			"a correlation id":                 {deadletter.Filter{Text: "corr-9"}, "1"},
+			"a session":                        {deadletter.Filter{Text: "desk-7"}, "1"},
+			"a property":                       {deadletter.Filter{Text: "NORTH"}, "2"},
+			"a sequence number":                {deadletter.Filter{Text: "3"}, "3"},
+			"a text and a verdict":             {deadletter.Filter{Text: "a", Kinds: []deadletter.Kind{deadletter.Unreadable}}, "3"},
+			"no match":                         {deadletter.Filter{Text: "nosuch"}, ""},
+			"Go map syntax is not searched":    {deadletter.Filter{Text: "map"}, ""},
+			"key includes unreadable messages": {deadletter.Filter{Key: "a"}, "1 3"},
+			"no reason":                        {deadletter.Filter{Reasons: []string{deadletter.NoReason}}, "2"},
+			"sequence numbers":                 {deadletter.Filter{Sequences: map[int64]bool{3: true, 1: true}}, "1 3"},
+			"sequence numbers and reason":      {deadletter.Filter{Sequences: map[int64]bool{3: true, 1: true}, Reasons: []string{"Two"}}, "3"},
+			"empty sequence set":               {deadletter.Filter{Sequences: map[int64]bool{}}, ""},
 		} {
 			var got []string
 			for _, item := range w.list(tt.f) {
@@ -69,10 +69,10 @@ func TestExamine_UnreadableShowsStoredDocument(t *testing.T) {
 		require.Empty(t, items[0].Absence)
 		require.NotContains(t, items[0].Verdict.Detail, "could be read was applied")
 		require.Contains(t, items[1].Absence, "Nothing is stored under its key")
-		require.Contains(t, items[1].Verdict.Detail, items[1].Absence, "the page and the command say the same")
+		require.Contains(t, items[1].Verdict.Detail, items[1].Absence, "the web UI and the CLI agree")
 		require.Contains(t, items[2].Absence, "no key")
 		w.bury("ContentConflict", message("a", `{"n":2}`))
-		require.Empty(t, w.list(deadletter.Filter{})[3].Absence, "what is stored is shown")
+		require.Empty(t, w.list(deadletter.Filter{})[3].Absence, "the stored document is shown")
 	})
 }
 

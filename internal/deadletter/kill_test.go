@@ -19,8 +19,7 @@ import (
 
 var errKilled = errors.New("the process was killed")
 
-// process is a program that is killed at one of its calls to broker, store or journal: nothing that
-// it does after that has any effect. At zero it is not killed.
+// process simulates a crash at the nth call to the broker, store or journal. Later calls have no effect. Zero disables the crash.
 type process struct {
 	at    int
 	after bool // the call takes effect, but its response is lost
@@ -29,7 +28,7 @@ type process struct {
 	mu     sync.Mutex
 	calls  int
 	killed bool
-	name   string // of the call
+	name   string // the call that crashed
 }
 
 // call runs do unless the process is dead, and kills the process at the chosen call.
@@ -137,7 +136,7 @@ func (w *world) process(p *process) *deadletter.Reviewer {
 	w.t.Helper()
 	b := w.broker()
 	if end := p.end; end != nil {
-		p.end = func() { end(); b.Close() } // and its connection with it
+		p.end = func() { end(); b.Close() } // a crash also closes the connection
 	}
 	pipeline, err := worker.NewPipeline(worker.Config{}, mortalStore{p, w.mem}, worker.HandlerFunc(handle))
 	require.NoError(w.t, err)
@@ -219,7 +218,7 @@ func TestAct_SurvivesKillAtAnyStep(t *testing.T) {
 	}
 }
 
-// oneByOne makes the order of the calls the same each time.
+// oneByOne makes the call order deterministic.
 func oneByOne(steps []deadletter.PlanStep) deadletter.Application {
 	a := application(steps)
 	a.Pace.Concurrency = 1
@@ -241,8 +240,7 @@ func killAndGoOn(t *testing.T, w *world, p *process) {
 	copies := w.copies()
 	for _, step := range steps {
 		if step.Action == deadletter.Resubmit {
-			// Only between the send and its record can a copy be sent again. The worker applies it
-			// once.
+			// Only a crash between the send and its journal entry can repeat a copy. The worker still applies it once.
 			most := 1
 			if p.name == "send" || p.name == "record sent" {
 				most = 2
@@ -257,7 +255,7 @@ func killAndGoOn(t *testing.T, w *world, p *process) {
 	require.Zero(t, w.history.Count(func(e history.Event) bool { return e.Op == history.DeadLetter && e.Note == "MaxDeliveryCountExceeded" }))
 }
 
-// slow sends late, and its process is killed before it removes anything.
+// slow delays sends, and crashes before completing any message.
 type slow struct{ mortalBroker }
 
 func (s slow) Send(ctx context.Context, encoded []byte) error {

@@ -16,7 +16,7 @@ import (
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-// endless is a broker with any number of dead letters, made as they are peeked.
+// endless generates dead letters on demand.
 type endless struct {
 	deadletter.Broker
 	messages int64
@@ -38,7 +38,7 @@ func (e endless) Peek(_ context.Context, from int64, most int) ([]*deadletter.De
 	return out, nil
 }
 
-// peak lists n messages of 10 KB and returns the most live heap that was seen on the way.
+// peak lists n messages of 10 KB and returns the peak live heap.
 func peak(t *testing.T, n int64) uint64 {
 	t.Helper()
 	p, err := worker.NewPipeline(worker.Config{}, storetest.NewMem(), worker.HandlerFunc(handle))
@@ -65,7 +65,7 @@ func peak(t *testing.T, n int64) uint64 {
 func TestList_UsesConstantMemory(t *testing.T) {
 	simulation.Long(t)
 	few, many := peak(t, 1_000), peak(t, 4_000)
-	require.Less(t, many, few+8<<20, "3,000 messages more are 30 MB more, and none of it stays")
+	require.Less(t, many, few+8<<20, "the additional 30 MB of messages must not be retained")
 }
 
 // singlePeeks returns one message per peek, as Service Bus does for large ones.

@@ -13,7 +13,7 @@ import (
 
 func ofProgram(s *deadletter.Settings) { s.Program = "orderworker" }
 
-// deadLettered buries a message with properties as a worker writes them.
+// deadLettered adds a dead letter with a worker's properties.
 func (w *world) deadLettered(id string, properties map[string]any) int64 {
 	m := message(id, `{"a":1}`)
 	m.ApplicationProperties = properties
@@ -40,8 +40,8 @@ func TestOwner_RejectsOtherProgram(t *testing.T) {
 		require.Len(t, steps, 1, "%+v", s)
 		require.Equal(t, own, steps[0].Sequence)
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), own)[0].Result)
-		require.Equal(t, 1, w.mem.Len(), "nothing of the other program is stored")
-		require.Equal(t, 1, w.count(dead).Total(), "and nothing of it is removed")
+		require.Equal(t, 1, w.mem.Len(), "the other program's message is not stored")
+		require.Equal(t, 1, w.count(dead).Total(), "the other program's message is not removed")
 		item, err := w.review.Find(t.Context(), foreign)
 		require.NoError(t, err)
 		require.Equal(t, deadletter.OtherProgram, item.Verdict.Kind)
@@ -68,10 +68,10 @@ func TestOwner_MessageWithoutProgram(t *testing.T) {
 		own      map[string]any
 		want     deadletter.Result
 	}{
-		{"is this program's own where nothing speaks against it", nil, nil, deadletter.Applied},
-		{"is this program's own beside others of this program", map[string]any{worker.PropertyProgram: "orderworker"}, nil, deadletter.Applied},
-		{"is asked about beside one of another program", map[string]any{worker.PropertyProgram: "shop-payments"}, nil, deadletter.Refused},
-		{"is asked about when an older worker dead-lettered it", nil, map[string]any{worker.PropertyDocumentID: "m1"}, deadletter.Refused},
+		{"accepted without other evidence", nil, nil, deadletter.Applied},
+		{"accepted next to own dead letters", map[string]any{worker.PropertyProgram: "orderworker"}, nil, deadletter.Applied},
+		{"refused next to another program's", map[string]any{worker.PropertyProgram: "shop-payments"}, nil, deadletter.Refused},
+		{"refused from an older worker", nil, map[string]any{worker.PropertyDocumentID: "m1"}, deadletter.Refused},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
@@ -151,7 +151,7 @@ func TestImport_ChecksProgram(t *testing.T) {
 		require.NoError(t, err)
 		out := imported(t, w.review, command(deadletter.Reprocess), l)
 		require.Equal(t, deadletter.Refused, out.Result)
-		require.Contains(t, out.Detail, "shop-payments deadletter import FILE", "it may lie among the dead letters no more")
+		require.Contains(t, out.Detail, "shop-payments deadletter import FILE", "the dead letter may be gone, so import is suggested")
 		require.Zero(t, w.mem.Len())
 	})
 }
@@ -182,13 +182,13 @@ func TestCopy_DropsProgram(t *testing.T) {
 	l := messageOf(noon, map[string]any{worker.PropertyProgram: "orderworker", worker.PropertyVersion: "1", worker.PropertyDocumentID: "m1", "own": "stays"})
 	encoded, err := deadletter.Copy(l, deadletter.Choice{}, noon, true)
 	require.NoError(t, err)
-	require.Equal(t, map[string]any{"own": "stays"}, deadletter.Parse(encoded).Message.ApplicationProperties, "the next reader would take it for dead-lettered")
+	require.Equal(t, map[string]any{"own": "stays"}, deadletter.Parse(encoded).Message.ApplicationProperties, "the copy must not look dead-lettered")
 }
 
 func TestOwner_ReportsDifferentPartition(t *testing.T) {
 	for name, tt := range map[string]struct{ worker, here string }{
-		"the worker took it from a property": {worker: "R", here: "key"},
-		"the worker took the key":            {worker: "", here: "property:x"},
+		"worker partitioned by property": {worker: "R", here: "key"},
+		"worker partitioned by key":      {worker: "", here: "property:x"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {

@@ -47,8 +47,8 @@ func TestPlanFile_RejectsDamage(t *testing.T) {
 	for name, text := range map[string]string{
 		"empty": "", "cut": strings.Join(lines[:3], ""), "without a step": strings.Join(append(lines[:1:1], lines[2:]...), ""),
 		"a step was changed": strings.Replace(whole, "discard", "resubmit", 1), "without a header": strings.Join(lines[1:], ""),
-		"another version": strings.Replace(whole, `"plan":1`, `"plan":2`, 1), "something follows": whole + lines[1],
-		"no JSON": "hello\n", "an unknown action": strings.Replace(whole, "discard", "explode", 1), "cut in a line": whole[:len(whole)-30],
+		"another version": strings.Replace(whole, `"plan":1`, `"plan":2`, 1), "trailing data": whole + lines[1],
+		"not JSON": "hello\n", "an unknown action": strings.Replace(whole, "discard", "explode", 1), "cut in a line": whole[:len(whole)-30],
 		"steps out of order": lines[0] + lines[2] + lines[1],
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -51,15 +51,15 @@ func TestResolve_SettlesExpiredClaim(t *testing.T) {
 		for _, i := range w.list(deadletter.Filter{}) {
 			require.Equal(t, deadletter.ClaimExpired, i.Verdict.Kind)
 			require.Equal(t, deadletter.Resolve, i.Verdict.First())
-			require.Contains(t, i.Verdict.Meaning(), "may have been done")
+			require.Contains(t, i.Verdict.Meaning(), "may have succeeded")
 		}
 
 		require.Contains(t, w.act(command(deadletter.Reprocess), done)[0].Detail, "could repeat it")
 		accepted := command(deadletter.Reprocess)
 		accepted.Choice.Acknowledged = true
-		require.Equal(t, deadletter.Rejected, w.act(accepted, done)[0].Result, "the program leaves it to a person")
+		require.Equal(t, deadletter.Rejected, w.act(accepted, done)[0].Result, "the program requires manual resolution")
 		_, steps, _ := w.plan(deadletter.Planning{})
-		require.Empty(t, steps, "no plan decides it")
+		require.Empty(t, steps, "plans leave it out")
 
 		out := w.act(resolve(true, `{"charge":"ch_1"}`), done)[0]
 		require.Equal(t, deadletter.Resolved, out.Result)
@@ -73,7 +73,7 @@ func TestResolve_SettlesExpiredClaim(t *testing.T) {
 		require.Equal(t, deadletter.Freed, out.Result)
 		require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Done}, w.journal.states(notDone))
 		require.Equal(t, deadletter.NeverApplied, w.list(deadletter.Filter{Sequences: map[int64]bool{notDone: true}})[0].Verdict.Kind, "the dead letter stays")
-		require.Equal(t, deadletter.Refused, w.act(resolve(true, `1`), notDone)[0].Result, "what was resolved is not resolved again")
+		require.Equal(t, deadletter.Refused, w.act(resolve(true, `1`), notDone)[0].Result, "a claim is resolved only once")
 		next = func(m worker.Message) error {
 			require.False(t, m.Claim.Previous)
 			require.Equal(t, 2, m.Claim.Attempt)
@@ -115,7 +115,7 @@ func TestResolve_RejectsOtherStates(t *testing.T) {
 			for _, done := range []bool{true, false} {
 				out := w.act(resolve(done, `1`), sequence)[0]
 				require.Equal(t, deadletter.Refused, out.Result)
-				require.Contains(t, out.Detail, "is at work")
+				require.Contains(t, out.Detail, "is still in progress")
 			}
 			require.Contains(t, w.act(command(deadletter.Reprocess), sequence)[0].Detail, "must wait")
 			return inDoubt(worker.Message{})
@@ -136,7 +136,7 @@ func TestResolve_RejectsOtherStates(t *testing.T) {
 			out, err := review.Act(t.Context(), resolve(done, `1`), sequence)
 			require.NoError(t, err)
 			require.Equal(t, deadletter.Rejected, out.Result)
-			require.Contains(t, out.Detail, "is at work")
+			require.Contains(t, out.Detail, "is still in progress")
 			record, err := w.mem.Find(t.Context(), "", "m")
 			require.NoError(t, err)
 			require.False(t, record.Claim.Over || record.Claim.Released)

@@ -33,16 +33,16 @@ func TestDroppedAsDuplicate_Window(t *testing.T) {
 		want    bool
 		until   time.Time
 	}{
-		{"the window is over", messageOf(noon.Add(-10*time.Minute), nil), tenMin, false, time.Time{}},
+		{"window elapsed", messageOf(noon.Add(-10*time.Minute), nil), tenMin, false, time.Time{}},
 		{"the window is open for another second", messageOf(noon.Add(-10*time.Minute+time.Second), nil), tenMin, true, noon.Add(time.Second)},
 		{"a window of a week", messageOf(noon.Add(-24*time.Hour), nil), week, true, noon.Add(6 * 24 * time.Hour)},
-		{"it is off", messageOf(noon, nil), off, false, time.Time{}},
-		{"it is not known and the longest is still open", messageOf(noon.Add(-24*time.Hour), nil), unknown, true, noon.Add(6 * 24 * time.Hour)},
-		{"it is not known and even the longest is over", messageOf(noon.Add(-8*24*time.Hour), nil), unknown, false, time.Time{}},
-		{"the age is not known", messageOf(time.Time{}, nil), tenMin, true, time.Time{}},
-		{"the age is not known and it is off", messageOf(time.Time{}, nil), off, false, time.Time{}},
-		{"it was resubmitted since", messageOf(noon.Add(-time.Hour), resubmitted(noon.Add(-time.Minute))), tenMin, true, noon.Add(9 * time.Minute)},
-		{"no id is nothing to remember", noID, tenMin, false, time.Time{}},
+		{"disabled", messageOf(noon, nil), off, false, time.Time{}},
+		{"unknown window, within the maximum", messageOf(noon.Add(-24*time.Hour), nil), unknown, true, noon.Add(6 * 24 * time.Hour)},
+		{"unknown window, past the maximum", messageOf(noon.Add(-8*24*time.Hour), nil), unknown, false, time.Time{}},
+		{"unknown age", messageOf(time.Time{}, nil), tenMin, true, time.Time{}},
+		{"unknown age, disabled", messageOf(time.Time{}, nil), off, false, time.Time{}},
+		{"recently resubmitted", messageOf(noon.Add(-time.Hour), resubmitted(noon.Add(-time.Minute))), tenMin, true, noon.Add(9 * time.Minute)},
+		{"no MessageId", noID, tenMin, false, time.Time{}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			until, dropped := deadletter.DroppedAsDuplicate(tt.message, tt.d, noon)
@@ -72,17 +72,17 @@ func TestResubmit_RejectedIfCopyWouldBeLost(t *testing.T) {
 		c       deadletter.Choice
 		refused string
 	}{
-		{"a plain one", plain, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, ""},
-		{"duplicate detection remembers it", plain, deadletter.Settings{Queue: "orders", Duplicates: week}, deadletter.Choice{}, "2026-03-07 12:00:00 UTC"},
+		{"plain message", plain, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, ""},
+		{"within the duplicate window", plain, deadletter.Settings{Queue: "orders", Duplicates: week}, deadletter.Choice{}, "2026-03-07 12:00:00 UTC"},
 		{"duplicate detection is not known", plain, deadletter.Settings{Queue: "orders"}, deadletter.Choice{}, "not known whether the queue detects duplicates"},
 		{"a subscription", plain, deadletter.Settings{Queue: "sales/Subscriptions/orders", Duplicates: off}, deadletter.Choice{}, "every subscription of the topic sales"},
-		{"no session where one is needed", plain, deadletter.Settings{Queue: "orders", Duplicates: off, RequiresSession: true}, deadletter.Choice{}, "requires a session ID"},
-		{"a session where one is needed", with(func(m *amqp.Message) { m.Properties.GroupID = &session }), deadletter.Settings{Queue: "orders", Duplicates: off, RequiresSession: true}, deadletter.Choice{}, ""},
+		{"required session missing", plain, deadletter.Settings{Queue: "orders", Duplicates: off, RequiresSession: true}, deadletter.Choice{}, "requires a session ID"},
+		{"required session present", with(func(m *amqp.Message) { m.Properties.GroupID = &session }), deadletter.Settings{Queue: "orders", Duplicates: off, RequiresSession: true}, deadletter.Choice{}, ""},
 		{"expired", expired, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, "time to live of 2m0s ended"},
 		{"expired with a new time to live", expired, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{NewTTL: deadletter.TTL(time.Hour)}, ""},
 		{"a time to live that would wrap around", expired, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{NewTTL: deadletter.TTL(50 * 24 * time.Hour)}, "cannot be sent"},
 		{"not expired yet", with(func(m *amqp.Message) { m.Header = &amqp.MessageHeader{TTL: 25 * time.Hour} }), deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, ""},
-		{"it comes back each time", with(func(m *amqp.Message) {
+		{"resubmit limit reached", with(func(m *amqp.Message) {
 			m.ApplicationProperties = map[string]any{deadletter.PropertyResubmitCount: int32(5)}
 		}), deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, "resubmitted 5 times"},
 	} {
@@ -94,7 +94,7 @@ func TestResubmit_RejectedIfCopyWouldBeLost(t *testing.T) {
 			}
 			require.Contains(t, o.Refused, tt.refused)
 			require.Empty(t, deadletter.OfferOf(deadletter.Reprocess, tt.message, deadletter.Verdict{Kind: deadletter.NeverApplied}, tt.s, tt.c, noon).Refused,
-				"in place is always open")
+				"reprocessing is always allowed")
 		})
 	}
 }
@@ -137,7 +137,7 @@ func copied(t *testing.T, l *deadletter.DeadLetter, c deadletter.Choice, plain b
 	before := string(l.Encoded)
 	b, err := deadletter.Copy(l, c, noon, plain)
 	require.NoError(t, err)
-	require.Equal(t, before, string(l.Encoded), "the message stays as it is")
+	require.Equal(t, before, string(l.Encoded), "the original is unchanged")
 	var m amqp.Message
 	require.NoError(t, m.UnmarshalBinary(b))
 	return &m
@@ -171,12 +171,12 @@ func TestCopy_NewTTLReplacesTimestamps(t *testing.T) {
 	require.Nil(t, m.Properties.CreationTime)
 	require.Equal(t, "c1", m.Properties.CorrelationID)
 	m = copied(t, encodedMessage(t, &amqp.Message{Data: [][]byte{{1}}}), deadletter.Choice{NewTTL: deadletter.TTL(time.Hour)}, true)
-	require.Equal(t, time.Hour, m.Header.TTL, "also where no header was")
+	require.Equal(t, time.Hour, m.Header.TTL, "a missing header is added")
 }
 
 func TestCopy_PreservesAnyBody(t *testing.T) {
-	symbol := []byte{0, 0x53, 0x77, 0xA3, 3, 'a', 'b', 'c'} // an amqp-value that the client library would send as a string
-	null := []byte{0, 0x53, 0x77, 0x40}                     // and one that it would not send at all
+	symbol := []byte{0, 0x53, 0x77, 0xA3, 3, 'a', 'b', 'c'} // the client library would send a string
+	null := []byte{0, 0x53, 0x77, 0x40}                     // the client library would omit it
 	body := func(m *amqp.Message) []byte { return encodedMessage(t, m).Encoded }
 	for name, b := range map[string][]byte{
 		"binary":   body(&amqp.Message{Data: [][]byte{{8, 0x96, 1, 0xff, 0xfe}}}),
@@ -237,7 +237,7 @@ func TestResubmit_KeepsSecondMessageWithinDuplicateWindow(t *testing.T) {
 				require.Equal(t, deadletter.NotSeen, out[1].Result, out[1].Detail)
 				require.Contains(t, out[1].Detail, "duplicate detection has dropped it")
 				require.Equal(t, 1, w.count("orders").Active)
-				require.Equal(t, 1, w.count(dead).Active, "what would have been dropped is still there")
+				require.Equal(t, 1, w.count(dead).Active, "the dead letter of a dropped copy is kept")
 				time.Sleep(window + time.Second)
 				require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), second)[0].Result)
 				require.Equal(t, 2, w.count("orders").Active)

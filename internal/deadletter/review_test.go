@@ -106,7 +106,7 @@ func TestList_ReportsCancellation(t *testing.T) {
 				}
 			}
 			cancel()
-			require.True(t, n == 1000 || errors.Is(failed, context.Canceled), "cut at %d, %d were listed: %v", at, n, failed)
+			require.True(t, n == 1000 || errors.Is(failed, context.Canceled), "cancelled at %d, %d were listed: %v", at, n, failed)
 		}
 	})
 }
@@ -197,7 +197,7 @@ func TestExamine_UndecidedDuringOutage(t *testing.T) {
 		items := w.list(deadletter.Filter{})
 		require.Equal(t, deadletter.Undecided, down.Examine(t.Context(), items[0].DeadLetter).Verdict.Kind)
 		require.True(t, down.Examine(t.Context(), items[0].DeadLetter).Verdict.Retry)
-		require.Equal(t, deadletter.Unreadable, down.Examine(t.Context(), items[1].DeadLetter).Verdict.Kind, "that takes no store")
+		require.Equal(t, deadletter.Unreadable, down.Examine(t.Context(), items[1].DeadLetter).Verdict.Kind, "this verdict does not need the store")
 	})
 }
 
@@ -246,7 +246,7 @@ func TestExamine_UnreadableReportsRecord(t *testing.T) {
 		require.Len(t, items, 2)
 		for _, i := range items {
 			require.Equal(t, deadletter.Unreadable, i.Verdict.Kind)
-			require.Empty(t, i.Changes(), "nothing of it can be compared")
+			require.Empty(t, i.Changes(), "an unreadable body has no diff")
 		}
 
 		require.Equal(t, "1", items[0].Key)
@@ -255,7 +255,7 @@ func TestExamine_UnreadableReportsRecord(t *testing.T) {
 		require.Contains(t, items[1].Verdict.Detail, "Nothing is stored under its key")
 
 		item := deadletter.NewReviewer(nil, downPipeline{Pipeline: w.pipeline}, w.journal, w.settings).Examine(t.Context(), items[0].DeadLetter)
-		require.Equal(t, deadletter.Unreadable, item.Verdict.Kind, "no store can change that")
+		require.Equal(t, deadletter.Unreadable, item.Verdict.Kind, "this verdict does not need the store")
 		require.Contains(t, item.Verdict.Detail, "could not be read")
 	})
 }

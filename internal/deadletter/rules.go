@@ -237,10 +237,17 @@ func (v Verdict) fill(text, doing string) string {
 		cause = "the record under its key cannot be read"
 	}
 
-	return strings.TrimSpace(strings.NewReplacer("{doing}", doing, "{since}", since, "{where}", v.where(),
+	replacer := strings.NewReplacer(
+		"{doing}", doing,
+		"{since}", since,
+		"{where}", v.where(),
 		"{missing}", optional(": %s", strings.Join(v.MissingParts, ", ")),
-		"{program}", cmp.Or(v.Program, "another program"), "{reason}", optional(" (%s)", v.Reason), "{cause}", cause,
-		"{detail}", v.Detail).Replace(text))
+		"{program}", cmp.Or(v.Program, "another program"),
+		"{reason}", optional(" (%s)", v.Reason),
+		"{cause}", cause,
+		"{detail}", v.Detail,
+	)
+	return strings.TrimSpace(replacer.Replace(text))
 }
 
 // where names the first paths of a conflict.

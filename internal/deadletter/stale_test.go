@@ -59,7 +59,7 @@ func TestExamine_DistinguishesStale(t *testing.T) {
 		require.Contains(t, items[1].Verdict.Meaning(), "changed nothing: an equal or newer version was stored")
 
 		_, steps, _ := w.plan(deadletter.Planning{Filter: deadletter.Filter{Sequences: map[int64]bool{processed: true}}})
-		require.Equal(t, deadletter.Discard, steps[0].Action, "what is known to be stale is not reprocessed")
+		require.Equal(t, deadletter.Discard, steps[0].Action, "a stale message is not reprocessed")
 		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Resubmit), processed)[0].Result)
 		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Reprocess), other)[0].Result)
 		require.Equal(t, deadletter.Discarded, w.act(command(deadletter.Discard), processed)[0].Result)

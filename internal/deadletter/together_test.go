@@ -48,7 +48,7 @@ func TestForwarded_SparesLastDelivery(t *testing.T) {
 		require.Zero(t, w.count(dead).Total())
 		for i, m := range w.messages("orders") {
 			want := map[bool]uint32{true: 3, false: 0}[i < 2]
-			require.Equal(t, want, m.Deliveries(), "what lies behind is not touched")
+			require.Equal(t, want, m.Deliveries(), "later messages are not locked")
 		}
 	})
 }
@@ -70,7 +70,7 @@ func TestForwarded_TriesLockedMessageOnce(t *testing.T) {
 			deliveries += int(m.Deliveries())
 		}
 
-		require.Equal(t, 1, deliveries, "one is handed out in its place, and no more")
+		require.Equal(t, 1, deliveries, "only one other message is delivered in its place")
 	})
 }
 
@@ -96,8 +96,7 @@ func TestLocks_ConcurrentOperatorsDoNotDeadlock(t *testing.T) {
 	})
 }
 
-// Both copies are dropped, and the dead letter of the one must not be taken for the copy of the
-// other.
+// Both copies are dropped. Neither dead letter may be mistaken for the other's copy.
 func TestResubmit_DistinguishesIdenticalDeadLetters(t *testing.T) {
 	inBubble(t, setup{queue: detectsTenMinutes}, func(t *testing.T, w *world) {
 		first := w.bury("X", message("m1", `{"a":1}`))

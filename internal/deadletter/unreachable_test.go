@@ -13,7 +13,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// buryDecimal buries a message with a .NET decimal, which the client library cannot decode.
+// buryDecimal dead-letters a message with a .NET decimal, which the client library cannot decode.
 func (w *world) buryDecimal(id string, properties servicebus.Map) int64 {
 	w.t.Helper()
 	ttl := uint32(1)
@@ -26,7 +26,7 @@ func (w *world) buryDecimal(id string, properties servicebus.Map) int64 {
 	return n
 }
 
-// twelveFifty is 12.50 as IEEE 754 writes it: 1250 times ten to the power of -2.
+// twelveFifty is 12.50 as an IEEE 754 decimal: 1250e-2.
 var twelveFifty = servicebus.Decimal128{0: 0x30, 1: 0x3c, 14: 0x04, 15: 0xe2}
 
 func TestAct_HandlesUndecodableValues(t *testing.T) {
@@ -69,7 +69,7 @@ func TestExport_KeepsUndecodableValues(t *testing.T) {
 		w.buryDecimal("m1", servicebus.Map{{Key: "price", Value: twelveFifty}})
 		item := w.list(deadletter.Filter{})[0]
 		require.Equal(t, deadletter.NeverApplied, item.Verdict.Kind)
-		require.Equal(t, "TTLExpiredException", item.DeadLetter.Reason(), "the properties beside it are read")
+		require.Equal(t, "TTLExpiredException", item.DeadLetter.Reason(), "the other properties are decoded")
 		require.Equal(t, "decimal128(12.50)", deadletter.Value(item.DeadLetter.Message.ApplicationProperties["price"]))
 		line, err := deadletter.ExportLine(item.DeadLetter)
 		require.NoError(t, err)
@@ -82,7 +82,7 @@ func TestExport_KeepsUndecodableValues(t *testing.T) {
 		w.buryDecimal("m2", servicebus.Map{{Key: "nested", Value: servicebus.Map{{Key: "x", Value: twelveFifty}}}})
 		line, err = deadletter.ExportLine(w.list(deadletter.Filter{MessageIDs: []string{"m2"}})[0].DeadLetter)
 		require.NoError(t, err)
-		require.Contains(t, string(line), "encoded_b64", "a value that stands in for another is not exported")
+		require.Contains(t, string(line), "encoded_b64", "placeholder values are not exported")
 	})
 }
 

@@ -73,22 +73,22 @@ func TestDecide_Kinds(t *testing.T) {
 		{"equal content was stale", messageOf(noon, nil), stale(worker.Duplicate), hour, deadletter.Stale},
 		{"an earlier delivery was stale", messageOf(noon, nil), stale(worker.Redelivered), hour, deadletter.Stale},
 		{"other content was stale", messageOf(noon, nil), stale(worker.Conflict), hour, deadletter.Conflict},
-		{"a record of a later version is stored", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseUncertain, Judgement: worker.UnknownRecord, Reason: reason.StoredRecordUnknown}, hour, deadletter.Undecided},
+		{"record from a newer release", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseUncertain, Judgement: worker.UnknownRecord, Reason: reason.StoredRecordUnknown}, hour, deadletter.Undecided},
 		{"other content is stored", messageOf(noon, nil), judged(worker.Conflict), hour, deadletter.Conflict},
 		{"documents are missing", messageOf(noon, nil), judged(worker.Incomplete), hour, deadletter.Incomplete},
-		{"what is stored has no hash", messageOf(noon, nil), judged(worker.HashMissing), hour, deadletter.HashMissing},
+		{"stored document without hash", messageOf(noon, nil), judged(worker.HashMissing), hour, deadletter.HashMissing},
 		{"the id belongs to another key", messageOf(noon, nil), judged(worker.OtherKey), hour, deadletter.OtherKey},
-		{"it cannot be admitted", messageOf(noon, nil), worker.Result{Cause: worker.CauseRefused, Reason: reason.NotJSON}, hour, deadletter.Unreadable},
+		{"admission fails", messageOf(noon, nil), worker.Result{Cause: worker.CauseRefused, Reason: reason.NotJSON}, hour, deadletter.Unreadable},
 		{"the store is down", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseUnavailable, Err: errors.New("503")}, hour, deadletter.Undecided},
-		{"the store may not be used", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseMisconfigured, Err: errors.New("403")}, hour, deadletter.Undecided},
-		{"the caller gave up", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseStopped, Err: context.Canceled}, hour, deadletter.Undecided},
-		{"nothing came of it at all", messageOf(noon, nil), worker.Result{}, hour, deadletter.Undecided},
+		{"store access denied", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseMisconfigured, Err: errors.New("403")}, hour, deadletter.Undecided},
+		{"cancelled", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseStopped, Err: context.Canceled}, hour, deadletter.Undecided},
+		{"empty result", messageOf(noon, nil), worker.Result{}, hour, deadletter.Undecided},
 		{"nothing is stored", messageOf(noon.Add(-59*time.Minute), nil), nothing, hour, deadletter.NeverApplied},
-		{"nothing is stored and keys are remembered for ever", messageOf(noon.Add(-9999*time.Hour), nil), nothing, deadletter.Settings{}, deadletter.NeverApplied},
-		{"nothing is stored any more", messageOf(noon.Add(-time.Hour), nil), nothing, hour, deadletter.KeyForgotten},
-		{"nothing is stored and the age is not known", messageOf(time.Time{}, nil), nothing, hour, deadletter.KeyForgotten},
-		{"nothing is stored where a conflict was", messageOf(noon, map[string]any{"DeadLetterReason": reason.ContentConflict}), nothing, hour, deadletter.KeyForgotten},
-		{"nothing is stored where something was compared", messageOf(noon, map[string]any{worker.PropertyStoredHash: "ab"}), nothing, hour, deadletter.KeyForgotten},
+		{"no record, and records never expire", messageOf(noon.Add(-9999*time.Hour), nil), nothing, deadletter.Settings{}, deadletter.NeverApplied},
+		{"record may have expired", messageOf(noon.Add(-time.Hour), nil), nothing, hour, deadletter.KeyForgotten},
+		{"no record, unknown age", messageOf(time.Time{}, nil), nothing, hour, deadletter.KeyForgotten},
+		{"no record after a conflict", messageOf(noon, map[string]any{"DeadLetterReason": reason.ContentConflict}), nothing, hour, deadletter.KeyForgotten},
+		{"no record despite a stored hash", messageOf(noon, map[string]any{worker.PropertyStoredHash: "ab"}), nothing, hour, deadletter.KeyForgotten},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			got := deadletter.Decide(tt.message, tt.result, tt.s, noon)
@@ -117,7 +117,7 @@ func TestDecide_UnhashableConflictHasNoHash(t *testing.T) {
 	r.ArrivedHash, r.Commit.Fingerprint.Hash = "", "configured"
 	v := deadletter.Decide(messageOf(noon, nil), r, deadletter.Settings{}, noon)
 	require.Equal(t, "stored", v.StoredHash)
-	require.Empty(t, v.ArrivedHash, "a hash by another parameters says nothing beside the stored one")
+	require.Empty(t, v.ArrivedHash, "hashes with different parameters are not comparable")
 }
 
 func TestFacts_ForwardedOnlyFromOtherQueue(t *testing.T) {
@@ -136,8 +136,7 @@ func TestDecide_DamagedIsUnreadable(t *testing.T) {
 	require.Contains(t, v.Detail, "decimal128")
 }
 
-// refused and warned name the actions that a verdict refuses or warns about; everything else is
-// plainly offered.
+// Actions that are in neither refused nor warned are offered without restriction.
 func TestOffers_ByVerdict(t *testing.T) {
 	const re, send, drop = deadletter.Reprocess, deadletter.Resubmit, deadletter.Discard
 	for kind, tt := range map[deadletter.Kind]struct {

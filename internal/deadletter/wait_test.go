@@ -26,7 +26,7 @@ func TestAct_LimitsWaitForStore(t *testing.T) {
 		require.Len(t, out, 1)
 		require.Equal(t, deadletter.StoreDown, out[0].Result)
 		require.InDelta(t, 40*time.Second, time.Since(began), float64(35*time.Second))
-		require.Equal(t, 1, w.count(dead).Active, "it is free again")
+		require.Equal(t, 1, w.count(dead).Active, "the lock is released")
 	})
 }
 
@@ -49,7 +49,7 @@ func TestList_WaitsWhileThrottled(t *testing.T) {
 			require.Equal(t, deadletter.Undecided, item.Verdict.Kind)
 		}
 
-		require.Less(t, time.Since(began), 2*time.Minute, "a store that is down is not waited for once more for each")
+		require.Less(t, time.Since(began), 2*time.Minute, "the outage wait is not repeated for each message")
 	})
 }
 
@@ -134,7 +134,7 @@ func TestDiscard_RequiresFileArchive(t *testing.T) {
 			return fault
 		}
 		require.Equal(t, deadletter.Refused, w.act(o, n)[0].Result)
-		require.Empty(t, kept, "what is refused is not archived")
+		require.Empty(t, kept, "a refused action archives nothing")
 		o.Choice.Acknowledged = true
 		require.Equal(t, deadletter.Broken, w.act(o, n)[0].Result)
 		require.Equal(t, 2, w.count(dead).Total())
@@ -166,7 +166,7 @@ func TestForwarded_ActsInPlace(t *testing.T) {
 		require.Equal(t, n, items[0].DeadLetter.Sequence)
 		require.Equal(t, "TooLarge", items[0].DeadLetter.Reason())
 		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Resubmit), n)[0].Result)
-		require.Equal(t, deadletter.Absent, w.act(command(deadletter.Reprocess), n-1)[0].Result, "an ordinary message is none")
+		require.Equal(t, deadletter.Absent, w.act(command(deadletter.Reprocess), n-1)[0].Result, "an ordinary message is not a dead letter")
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result)
 		require.Equal(t, 2, w.count("orders").Active)
 	})
@@ -181,7 +181,7 @@ func TestPlan_LeavesOutDocumentConflict(t *testing.T) {
 	})
 }
 
-// nameless hides the numbers of the first messages that it locks.
+// nameless omits the sequence numbers of the first messages that it locks.
 type nameless struct {
 	deadletter.Broker
 	hide int
@@ -209,7 +209,7 @@ func TestLocks_ReleaseUnnumberedMessages(t *testing.T) {
 	})
 }
 
-// unread is a journal that cannot be read until some time.
+// unread is a journal whose reads fail until a given time.
 type unread struct {
 	deadletter.Journal
 	until time.Time

@@ -24,8 +24,7 @@ import (
 
 const dead = "orders/$DeadLetterQueue"
 
-// world is an embedded Service Bus, a store and a journal in memory, and the worker's pipeline
-// between them.
+// world connects the Service Bus emulator, the worker's pipeline, and an in-memory store and journal.
 type world struct {
 	*servicebus.Broker
 	t        *testing.T
@@ -36,8 +35,8 @@ type world struct {
 	journal  *memoryJournal
 	pipeline *worker.Pipeline
 	settings deadletter.Settings
-	patience time.Duration // of act
-	// review is the reviewer of the test; others are made with reviewer.
+	patience time.Duration // used by act
+	// review is the default reviewer. The reviewer method creates more.
 	review *deadletter.Reviewer
 }
 
@@ -153,7 +152,7 @@ func (w *world) buryAll(reason any) {
 	}
 }
 
-// connect opens a connection that may do everything.
+// connect opens a connection with all permissions.
 func (w *world) connect() *amqp.Conn {
 	w.t.Helper()
 	c, err := w.authorized(w.t.Context())
@@ -247,7 +246,7 @@ func (w *world) dryImport(o deadletter.Command, l *deadletter.DeadLetter) (out d
 
 type memoryJournal struct{ journaltest.Memory }
 
-// states returns what the journal says of one message.
+// states returns the journalled states of one message.
 func (l *memoryJournal) states(sequence int64) []deadletter.State {
 	var out []deadletter.State
 	for _, e := range l.All() {

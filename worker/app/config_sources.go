@@ -97,11 +97,10 @@ func resolveSources(sys system, flags *pflag.FlagSet) ([]config, error) {
 	var faults []settingFault
 	for _, p := range sys.sources(flags) {
 		c, found := readSettings(sys, p, flags, (*config).settings, allChecks()...)
-		faults = append(
-			faults,
-			slices.DeleteFunc(found,
-				// most settings are the same for all
-				func(f settingFault) bool { return slices.Contains(faults, f) })...)
+
+		// Sources share most settings, so report each error once.
+		found = slices.DeleteFunc(found, func(f settingFault) bool { return slices.Contains(faults, f) })
+		faults = append(faults, found...)
 		all = append(all, c)
 	}
 

@@ -98,7 +98,7 @@ func TestConfig_RejectsInvalidCombinations(t *testing.T) {
 		{"waits that shrink", "WORKER_RETRY_BASE: retry waits are 20s to 15s", []string{"WORKER_RETRY_BASE=20s"}},
 		{"a hold of two days", "WORKER_RETRY_HOLD: retry hold is 48h0m0s", []string{"WORKER_RETRY_HOLD=48h"}},
 		{"a commit longer than half the lock", "WORKER_STORE_TIMEOUT: store timeout is 40s", []string{"WORKER_STORE_TIMEOUT=40s"}},
-		{"probes that shrink", "WORKER_BREAKER_PROBE_BASE: breaker probe waits are 1m0s to 30s", []string{"WORKER_BREAKER_PROBE_BASE=1m"}},
+		{"probes that shrink", "WORKER_BREAKER_PROBE_BASE: breaker probe backoff is 1m0s to 30s", []string{"WORKER_BREAKER_PROBE_BASE=1m"}},
 		{"a watchdog that barks at once", "WORKER_WATCHDOG_NOT_RECEIVING: watchdog not receiving is 1s", []string{"WORKER_WATCHDOG_NOT_RECEIVING=1s"}},
 		{"no tries", "WORKER_RETRY_ATTEMPTS: \"0\" is not an integer from 1 to 100", []string{"WORKER_RETRY_ATTEMPTS=0"}},
 		{"no time to drain", "WORKER_DRAIN_TIMEOUT: 0s is outside the range 100ms to 24h0m0s", []string{"WORKER_DRAIN_TIMEOUT=0s"}},

@@ -22,11 +22,23 @@ Resubmitting also needs permission to send. Unset settings come from the consume
 		Bool("forwarded", false, "review dead letters that other entities forward to this queue")
 	c.PersistentFlags().StringArray("moved-from", nil,
 		"accept dead letters that name this `host/database/container`, after its data was moved or restored")
-	c.AddCommand(newDeadletterList(sys), newDeadletterShow(sys), newDeadletterDiff(sys),
-		newDeadletterAct(sys, deadletter.Reprocess), newDeadletterAct(sys, deadletter.Resubmit),
-		newDeadletterAct(sys, deadletter.Discard), newDeadletterAct(sys, deadletter.Resolve), newDeadletterEdit(sys),
-		newDeadletterRestore(sys), newDeadletterExport(sys), newDeadletterImport(sys), newDeadletterPlan(sys),
-		newDeadletterApply(sys), newDeadletterLog(sys), newDeadletterServe(sys))
+	c.AddCommand(
+		newDeadletterList(sys),
+		newDeadletterShow(sys),
+		newDeadletterDiff(sys),
+		newDeadletterAct(sys, deadletter.Reprocess),
+		newDeadletterAct(sys, deadletter.Resubmit),
+		newDeadletterAct(sys, deadletter.Discard),
+		newDeadletterAct(sys, deadletter.Resolve),
+		newDeadletterEdit(sys),
+		newDeadletterRestore(sys),
+		newDeadletterExport(sys),
+		newDeadletterImport(sys),
+		newDeadletterPlan(sys),
+		newDeadletterApply(sys),
+		newDeadletterLog(sys),
+		newDeadletterServe(sys),
+	)
 
 	return c
 }

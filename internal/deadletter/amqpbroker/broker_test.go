@@ -130,13 +130,13 @@ func TestPeek_PagesWithoutLocking(t *testing.T) {
 }
 
 func TestPeek_HandlesMessagesThatPanicSDK(t *testing.T) {
-	for name, value := range map[string]any{"a number": int32(1), "a truth": true, "nothing": nil} {
+	for name, value := range map[string]any{"int": int32(1), "bool": true, "null": nil} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, nil, func(t *testing.T, w *world) {
 				w.bury(2, map[string]any{"DeadLetterReason": value})
 				r, err := w.sdk.NewReceiverForQueue("orders", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter})
 				require.NoError(t, err)
-				require.Panics(t, func() { _, _ = r.PeekMessages(t.Context(), 1, nil) }, "or this broker is not needed any more")
+				require.Panics(t, func() { _, _ = r.PeekMessages(t.Context(), 1, nil) }, "if the SDK no longer panics, this package may be unnecessary")
 				letters, err := w.broker.Peek(t.Context(), 1, 10)
 				require.NoError(t, err)
 				require.Equal(t, []string{"m1", "m2"}, ids(letters))
@@ -164,14 +164,14 @@ func TestLock_SettlesByToken(t *testing.T) {
 		}
 
 		require.NoError(t, w.broker.Complete(t.Context(), letters[0].Lock))
-		require.NoError(t, w.broker.Release(t.Context(), []deadletter.LockToken{letters[1].Lock, letters[2].Lock}), "one that is lost does not keep the other")
+		require.NoError(t, w.broker.Release(t.Context(), []deadletter.LockToken{letters[1].Lock, letters[2].Lock}), "a lost lock does not prevent releasing the others")
 		require.Equal(t, servicebus.Counts{Active: 3, Bytes: w.deadCount().Bytes}, w.deadCount())
 		require.ErrorIs(t, w.broker.Complete(t.Context(), letters[2].Lock), deadletter.ErrLockLost)
 		require.ErrorIs(t, w.broker.Renew(t.Context(), []deadletter.LockToken{letters[0].Lock}), deadletter.ErrLockLost)
 		left, err := w.Messages(dead)
 		require.NoError(t, err)
 		for _, m := range left {
-			require.Zero(t, m.DeliveryCount, "giving back costs nothing")
+			require.Zero(t, m.DeliveryCount, "releasing does not count as a delivery")
 		}
 	})
 }
@@ -198,7 +198,7 @@ func TestLock_LeavesNoCredit(t *testing.T) {
 		require.Len(t, letters, 2)
 		w.bury(3, nil)
 		synctest.Wait()
-		require.Equal(t, 2, w.deadCount().Locked, "credit that is left would take what comes")
+		require.Equal(t, 2, w.deadCount().Locked, "leftover credit would lock new arrivals")
 		require.Equal(t, 3, w.deadCount().Active)
 		more, err := w.broker.Lock(t.Context(), 10, time.Second)
 		require.NoError(t, err)
@@ -222,7 +222,7 @@ func TestLock_OutlivesConnection(t *testing.T) {
 }
 
 func TestCall_Reconnects(t *testing.T) {
-	for name, a := range map[string]fault.Action{"the connection is cut": fault.DropReply(), "the link is detached": fault.DetachLink("amqp:link:detach-forced"), "no answer comes": {Kind: fault.Silence}} {
+	for name, a := range map[string]fault.Action{"the connection is cut": fault.DropReply(), "the link is detached": fault.DetachLink("amqp:link:detach-forced"), "no response": {Kind: fault.Silence}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, nil, func(t *testing.T, w *world) {
 				w.bury(2, nil)
@@ -303,11 +303,11 @@ func TestCall_DoesNotRetryRejection(t *testing.T) {
 		})
 	})
 
-	t.Run("no right to send", func(t *testing.T) {
+	t.Run("missing Send permission", func(t *testing.T) {
 		inBubble(t, nil, func(t *testing.T, w *world) {
 			require.NoError(t, w.SetRights("orders", servicebus.Listen))
 			_, err := w.broker.Peek(t.Context(), 1, 1)
-			require.NoError(t, err, "looking takes the right to listen alone")
+			require.NoError(t, err, "peeking needs only Listen")
 			begun := time.Now()
 			require.Error(t, w.broker.Send(t.Context(), []byte{0, 0x53, 0x75, 0xA0, 1, 'x'}))
 			require.Less(t, time.Since(begun), time.Second)
@@ -358,7 +358,7 @@ func TestSend_RejectsOversizedMessage(t *testing.T) {
 	inBubble(t, func(o *servicebus.Options) { o.MaxMessageSize = 2048 }, func(t *testing.T, w *world) {
 		body := append([]byte{0, 0x53, 0x75, 0xB0, 0, 0, 8, 0}, make([]byte, 2048)...)
 		require.ErrorIs(t, w.broker.Send(t.Context(), body), deadletter.ErrTooLarge)
-		require.NoError(t, w.broker.Send(t.Context(), []byte{0, 0x53, 0x75, 0xA0, 1, 'x'}), "the link is as good as before")
+		require.NoError(t, w.broker.Send(t.Context(), []byte{0, 0x53, 0x75, 0xA0, 1, 'x'}), "sending still works")
 	})
 }
 

@@ -30,7 +30,7 @@ var browsers = []string{"chromium", "chromium-browser", "google-chrome", "google
 // browser is a headless Chromium.
 type browser struct {
 	t        *testing.T
-	ctx      context.Context //nolint:containedctx // it is what chromedp drives a browser by
+	ctx      context.Context //nolint:containedctx // chromedp identifies the browser by it
 	w        *world
 	mu       sync.Mutex
 	problems []string // guarded by mu
@@ -256,7 +256,7 @@ func TestInABrowser_KeyboardNavigation(t *testing.T) {
 	}
 
 	for _, want := range []string{"Overview", "Look up", "Dead letters", "History", "Next dead letter", "Discard as duplicate", "Export"} {
-		require.True(t, reached[want], "%q is not reached; reached is %v", want, reached)
+		require.True(t, reached[want], "%q is unreachable by keyboard; reached %v", want, reached)
 	}
 
 	b.run(chromedp.Focus(chromedp.CSS("#why-discard")), chromedp.KeyEvent("ticket 10"))
@@ -311,7 +311,7 @@ func TestInABrowser_DarkModeAndPhoneLayout(t *testing.T) {
 				b.open(path)
 				b.run(chromedp.Evaluate[chromedp.Void](`document.querySelectorAll("details").forEach(d => { d.open = true; })`))
 				b.contrast()
-				require.Empty(t, b.cut(), "%s is cut at %d", path, size)
+				require.Empty(t, b.cut(), "%s overflows at width %d", path, size)
 				b.shoot(fmt.Sprintf("%d-%s-%02d", size, scheme, i))
 			}
 		}
@@ -355,7 +355,7 @@ func TestInABrowser_CountsRefreshInPlace(t *testing.T) {
 	w.bury("Late", message("late", `{"n":1}`, nil))
 	b.run(chromedp.WaitVisible(chromedp.CSS(`#overview a[href="/?reason=Late"]`)))
 	require.Contains(t, b.text("#overview"), "There were 5 when this list was loaded")
-	require.True(t, ask(b, chromedp.Evaluate[bool](`window.loaded && document.getElementById("text").value === "typed"`)), "the page itself stays")
+	require.True(t, ask(b, chromedp.Evaluate[bool](`window.loaded && document.getElementById("text").value === "typed"`)), "the page is not reloaded")
 	b.fine()
 }
 

@@ -59,7 +59,7 @@ func (o *fakeOutbox) Restore(_ context.Context, archived []byte) error {
 	return nil
 }
 
-// startWithPendingWork adds an outbox, a claim in doubt (6) and a stopped session (7) to the story.
+// startWithPendingWork adds an outbox, a claim in doubt (6) and a stopped session (7) to the common dead letters.
 func startWithPendingWork(t *testing.T, outbox *fakeOutbox) *world {
 	t.Helper()
 	w := start(t, func(o *page.Options) {

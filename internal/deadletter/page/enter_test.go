@@ -26,19 +26,19 @@ func TestGuard_RequiresOneTimeLink(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, status)
 	site, err := url.Parse(w.site.URL)
 	require.NoError(t, err)
-	require.Empty(t, mallory.client.Jar.Cookies(site), "a refusal begins no session")
+	require.Empty(t, mallory.client.Jar.Cookies(site), "a rejected request starts no session")
 	require.Equal(t, 5, w.dead())
 
 	for name, tt := range map[string]struct {
 		method string
 		change func(*http.Request)
 	}{
-		"a look ahead of the browser": {http.MethodGet, func(r *http.Request) { r.Header.Set("Sec-Purpose", "prefetch") }},
-		"a look at the headers":       {http.MethodHead, nil},
+		"prefetch":     {http.MethodGet, func(r *http.Request) { r.Header.Set("Sec-Purpose", "prefetch") }},
+		"HEAD request": {http.MethodHead, nil},
 	} {
 		status, _ := w.stranger().do(tt.method, first, nil, tt.change)
 		require.Equal(t, http.StatusForbidden, status, name)
-		require.Equal(t, first, w.key(), "the address is still good after %s", name)
+		require.Equal(t, first, w.key(), "the link is still valid after %s", name)
 	}
 
 	ann := w.visit()
@@ -46,13 +46,13 @@ func TestGuard_RequiresOneTimeLink(t *testing.T) {
 	require.Equal(t, http.StatusOK, status)
 	require.Contains(t, body, "Grace")
 	status, _ = ann.get(first)
-	require.Equal(t, http.StatusOK, status, "who is in may open the address again")
+	require.Equal(t, http.StatusOK, status, "a signed-in browser may reopen the link")
 
 	status, _ = mallory.get(first)
-	require.Equal(t, http.StatusForbidden, status, "the address works once")
+	require.Equal(t, http.StatusForbidden, status, "the link is single-use")
 	require.NotEqual(t, first, w.key())
 	status, _ = w.visit().get("/")
-	require.Equal(t, http.StatusOK, status, "the next address lets the next browser in")
+	require.Equal(t, http.StatusOK, status, "the next link admits another browser")
 }
 
 func TestGuard_RejectsInvalidCookie(t *testing.T) {
@@ -81,7 +81,7 @@ func TestGuard_ScopesCookie(t *testing.T) {
 	c := resp.Cookies()[0]
 	require.True(t, c.HttpOnly)
 	require.Equal(t, http.SameSiteStrictMode, c.SameSite)
-	require.Contains(t, c.Name, w.site.URL[len("http://127.0.0.1:"):], "another page on another port has another cookie")
+	require.Contains(t, c.Name, w.site.URL[len("http://127.0.0.1:"):], "the cookie name is specific to the port")
 }
 
 func TestGuard_ReadOnlyNeedsNoLink(t *testing.T) {

@@ -129,7 +129,7 @@ func TestList_PagesCoverAllRows(t *testing.T) {
 	require.Equal(t, 120, seen)
 }
 
-// ownScript is the one script that the page has.
+// ownScript is the UI's only script tag.
 const ownScript = `<script src="/assets/page.js" defer></script>`
 
 func TestPages_EscapeMessageContent(t *testing.T) {
@@ -142,7 +142,7 @@ func TestPages_EscapeMessageContent(t *testing.T) {
 		for _, never := range []string{"<script", "<img", "<iframe", "<svg"} {
 			require.NotContains(t, body, never, path)
 		}
-		if !strings.Contains(path, "?") { // a field shows what was typed into it
+		if !strings.Contains(path, "?") { // form fields echo their input
 			require.NotContains(t, body, "\x1b", path)
 			require.NotContains(t, body, "\u202e", path)
 		}
@@ -235,8 +235,8 @@ func TestAct_RejectsInvalidRequests(t *testing.T) {
 		"a message that is gone":        {"/messages/99/discard", url.Values{"why": {"x"}}, 200, "no longer in the dead-letter queue"},
 		"a verdict that has changed":    {"/messages/1/discard", url.Values{"verdict": {"never-applied"}, "why": {"x"}}, 200, "still in the dead-letter queue"},
 		"a conflict is not reprocessed": {"/messages/4/reprocess", url.Values{"verdict": {"conflict"}, "why": {"x"}}, 200, "Reprocessing cannot help"},
-		"a warning that was not read":   {"/messages/2/discard", url.Values{"verdict": {"never-applied"}, "why": {"x"}}, 200, "Discarding it means"},
-		"a time to live that is none":   {"/messages/2/resubmit", url.Values{"verdict": {"never-applied"}, "why": {"x"}, "ttl": {"soon"}}, 400, "24h"},
+		"unacknowledged warning":        {"/messages/2/discard", url.Values{"verdict": {"never-applied"}, "why": {"x"}}, 200, "Discarding it means"},
+		"invalid TTL":                   {"/messages/2/resubmit", url.Values{"verdict": {"never-applied"}, "why": {"x"}, "ttl": {"soon"}}, 400, "24h"},
 	} {
 		tt.form.Set("token", token)
 		status, body := v.do(http.MethodPost, tt.path, tt.form, nil)
@@ -266,7 +266,7 @@ func TestGuard_RejectsCSRF(t *testing.T) {
 		"another site": func(*visitor, url.Values) func(*http.Request) {
 			return func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "cross-site") }
 		},
-		"another name for this address": func(*visitor, url.Values) func(*http.Request) {
+		"unknown Host header": func(*visitor, url.Values) func(*http.Request) {
 			return func(r *http.Request) { r.Host = "rebound.test" }
 		},
 	} {
@@ -321,7 +321,7 @@ func TestTrustedProxy_NamesActor(t *testing.T) {
 	require.True(t, resp.Cookies()[0].Secure)
 	require.NotNil(t, found)
 	_, body = v.do(http.MethodGet, "/messages/2", nil, func(r *http.Request) { r.Header.Set("X-MS-CLIENT-PRINCIPAL-NAME", "a"+strings.Repeat("é", 300)) })
-	require.Contains(t, body, ">a"+strings.Repeat("é", 198)+"…", "a name is cut at a character")
+	require.Contains(t, body, ">a"+strings.Repeat("é", 198)+"…", "names are truncated at a character boundary")
 }
 
 func TestGuard_IgnoresIdentityHeaderWithoutProxy(t *testing.T) {
@@ -392,7 +392,7 @@ func TestPlan_PreparesAndApplies(t *testing.T) {
 	require.Equal(t, 1, w.mem.Creations("1003"))
 	require.Contains(t, w.journal.said(), "for ticket 8")
 	_, body = v.get("/")
-	require.NotContains(t, body, `href="/?verdict=never-applied"`, "the counts are new")
+	require.NotContains(t, body, `href="/?verdict=never-applied"`, "the counts are refreshed")
 }
 
 func jobPath(t *testing.T, body string) string {
@@ -411,7 +411,7 @@ func (v *visitor) until(path, text string) string {
 			return body
 		}
 		require.NoError(v.t, v.t.Context().Err())
-		require.Contains(v.t, body, `data-live="`+path, "it would never come")
+		require.Contains(v.t, body, `data-live="`+path, "the page has stopped refreshing")
 	}
 }
 

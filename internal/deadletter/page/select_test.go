@@ -16,7 +16,7 @@ import (
 
 var rowLink = regexp.MustCompile(`<td class="id"><a href="/messages/(\d+)"`)
 
-// listed are the numbers that a page lists.
+// listed returns the sequence numbers on a page.
 func listed(body string) string {
 	var out []string
 	for _, m := range rowLink.FindAllStringSubmatch(body, -1) {
@@ -112,12 +112,12 @@ func TestPlan_MatchesCommand(t *testing.T) {
 		form url.Values
 		want deadletter.Planning
 	}{
-		"by verdict":           {url.Values{"scope": {"all"}}, deadletter.Planning{}},
-		"of a verdict":         {url.Values{"scope": {"all"}, "verdict": {"never-applied"}}, deadletter.Planning{Filter: deadletter.Filter{Kinds: []deadletter.Kind{deadletter.NeverApplied}}}},
-		"ticked":               {url.Values{"scope": {"ticked"}, "sequence": {"3", "1"}}, deadletter.Planning{Filter: deadletter.Filter{Sequences: map[int64]bool{1: true, 3: true}}}},
-		"discard without":      {url.Values{"scope": {"all"}, "action": {"discard"}}, deadletter.Planning{Action: deadletter.Discard}},
-		"discard with":         {url.Values{"scope": {"all"}, "action": {"discard"}, "acknowledged": {"yes"}}, deadletter.Planning{Action: deadletter.Discard, Choice: deadletter.Choice{Acknowledged: true}}},
-		"from a later page on": {url.Values{"scope": {"all"}, "from": {"3"}}, deadletter.Planning{}},
+		"by verdict":             {url.Values{"scope": {"all"}}, deadletter.Planning{}},
+		"verdict filter":         {url.Values{"scope": {"all"}, "verdict": {"never-applied"}}, deadletter.Planning{Filter: deadletter.Filter{Kinds: []deadletter.Kind{deadletter.NeverApplied}}}},
+		"ticked":                 {url.Values{"scope": {"ticked"}, "sequence": {"3", "1"}}, deadletter.Planning{Filter: deadletter.Filter{Sequences: map[int64]bool{1: true, 3: true}}}},
+		"discard unacknowledged": {url.Values{"scope": {"all"}, "action": {"discard"}}, deadletter.Planning{Action: deadletter.Discard}},
+		"discard acknowledged":   {url.Values{"scope": {"all"}, "action": {"discard"}, "acknowledged": {"yes"}}, deadletter.Planning{Action: deadletter.Discard, Choice: deadletter.Choice{Acknowledged: true}}},
+		"from a later page":      {url.Values{"scope": {"all"}, "from": {"3"}}, deadletter.Planning{}},
 	} {
 		tt.form.Set("token", token)
 		_, body := v.do(http.MethodPost, "/plans", tt.form, nil)
@@ -179,7 +179,7 @@ func TestMessage_DownloadsExactBody(t *testing.T) {
 	resp, err := v.client.Get(w.site.URL + "/messages/5/body")
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
-	require.Equal(t, "application/octet-stream", resp.Header.Get("Content-Type"), "what a message carries is never a page")
+	require.Equal(t, "application/octet-stream", resp.Header.Get("Content-Type"), "a body is never served as HTML")
 	require.Contains(t, resp.Header.Get("Content-Disposition"), "attachment")
 }
 
@@ -192,7 +192,7 @@ func TestMessage_ShowsSystemProperties(t *testing.T) {
 		require.Contains(t, body, "<dd>"+want+"</dd>")
 	}
 	require.Contains(t, body, "<dd class=\"mono\">1006</dd>")
-	require.Contains(t, body, "Nothing is stored under its key", "it names a key, so it does not say that there is none")
+	require.Contains(t, body, "Nothing is stored under its key", "the message has a key")
 	require.NotContains(t, body, "no key")
 }
 

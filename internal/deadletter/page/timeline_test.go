@@ -34,6 +34,6 @@ func TestTimeline_LimitsBars(t *testing.T) {
 
 	ages := []int64{noon, noon - 3000*364*86400, noon}
 	bars := timeline(ages)
-	require.Len(t, bars, timelineBars, "more than the widest spans can hold")
+	require.Len(t, bars, timelineBars, "the range exceeds the widest bars")
 	require.Equal(t, []int{1, 2}, []int{bars[0].Count, bars[23].Count})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter"
 )
 
-// gate is a journal that keeps an action waiting until it is opened.
+// gate is a journal that blocks appends until it is opened.
 type gate struct {
 	deadletter.Journal
 	reached, open chan struct{}

@@ -36,7 +36,7 @@ func TestMessage_UnknownProgramNeedsConfirmation(t *testing.T) {
 
 	w.bury("HandlerError", message("7003", `{"a":1}`, map[string]any{worker.PropertyProgram: "orderworker"}))
 	_, body = v.get("/?key=7003")
-	require.NotContains(t, body, `name="unknown"`, "nobody is asked without need")
+	require.NotContains(t, body, `name="unknown"`, "no confirmation is needed")
 }
 
 func TestPlan_DownloadsDiscards(t *testing.T) {

@@ -27,8 +27,7 @@ import (
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-// world is the page over an embedded Service Bus and a store and journal in memory, on a socket of
-// this machine.
+// world serves the web UI on loopback, over the Service Bus emulator and an in-memory store and journal.
 type world struct {
 	*servicebus.Broker
 	t        *testing.T
@@ -50,15 +49,14 @@ func (w *world) key() string {
 	return w.entry
 }
 
-// start serves the page with a journal in memory. Change may change its options before that; hosts
-// are set.
+// start serves the UI with an in-memory journal. Change can adjust the options, whose Hosts are already set.
 func start(t *testing.T, change func(*page.Options)) *world {
 	t.Helper()
 	journal := &memoryJournal{}
 	return startWith(t, journal, journal, change)
 }
 
-// startWith is start with the journal that actions are recorded in.
+// startWith is start with a custom journal.
 func startWith(t *testing.T, kept *memoryJournal, journal deadletter.Journal, change func(*page.Options)) *world {
 	t.Helper()
 	w := &world{t: t, mem: storetest.NewMem(), journal: kept}
@@ -105,7 +103,7 @@ func message(id, body string, properties map[string]any) *amqp.Message {
 	return m
 }
 
-// bury sends messages and dead-letters them with the client of the SDK.
+// bury sends messages and dead-letters them through the SDK.
 func (w *world) bury(reason string, messages ...*amqp.Message) {
 	w.t.Helper()
 	for _, m := range messages {
@@ -149,8 +147,7 @@ func (w *world) dead() int {
 	return c.Total()
 }
 
-// story buries one message of each common verdict, hostile ones among them, and returns their
-// number.
+// story adds a dead letter for each common verdict, some with hostile content, and returns their count.
 func (w *world) story() int {
 	w.apply("1001", `{"orderId":"1001","amount":40}`)
 	w.apply("1002", `{"orderId":"1002","customer":{"name":"Ada","city":"Bern"},"amount":40,"note":"by noon"}`)
@@ -163,7 +160,7 @@ func (w *world) story() int {
 	return 5
 }
 
-// tale buries a binary message with every displayed property, and another version of key 1002.
+// tale dead-letters a binary message with every displayed property, and another version of key 1002.
 func (w *world) tale() {
 	subject, session, kind := "Invoice", "desk-7", "application/json"
 	m := message("1006", strings.Repeat("\x00\xff{}abc", 100), map[string]any{"a-name-without-any-place-to-break-it-of-a-property": strings.Repeat("x", 400)})
@@ -189,7 +186,7 @@ const (
 
 type memoryJournal struct{ journaltest.Memory }
 
-// said returns what the journal has, a word for each entry.
+// said formats the journal with one line per entry.
 func (l *memoryJournal) said() string {
 	var out []string
 	for _, e := range l.All() {

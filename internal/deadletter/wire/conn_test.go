@@ -60,7 +60,7 @@ func TestDecode_KeepsForeignValues(t *testing.T) {
 	for name, tt := range foreignMessages(t) {
 		t.Run(name, func(t *testing.T) {
 			var plain amqp.Message
-			require.Error(t, plain.UnmarshalBinary(tt.message), "or none of this is needed any more")
+			require.Error(t, plain.UnmarshalBinary(tt.message), "if the client library decodes this, the workaround is obsolete")
 			before := bytes.Clone(tt.message)
 			_, foreign, damage := wire.Decode(tt.message)
 			require.Equal(t, before, tt.message, "reading changes nothing")
@@ -88,20 +88,20 @@ func TestForeign_FormatsDecimals(t *testing.T) {
 
 func TestDecode_ReportsDamage(t *testing.T) {
 	for name, message := range map[string][]byte{
-		"a type that there is not":   properties(entry("d", 0x57, 0), entry("n", 0x54, 3)),
+		"unknown type":               properties(entry("d", 0x57, 0), entry("n", 0x54, 3)),
 		"an array of lists":          properties(entry("d", 0xE0, 4, 1, 0xC0, 0, 0)),
 		"a subject that is a number": {0, 0x53, 0x73, 0xC0, 6, 4, 0x40, 0x40, 0x40, 0x54, 1},
-		"a header that is no list":   {0, 0x53, 0x70, 0x41},
-		"a fault at the end":         append(encode(t, rich()), 1, 2),
-		"no message":                 {1, 2, 3, 4, 5, 6},
+		"malformed header":           {0, 0x53, 0x70, 0x41},
+		"trailing data":              append(encode(t, rich()), 1, 2),
+		"not a message":              {1, 2, 3, 4, 5, 6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var m amqp.Message
 			require.Error(t, m.UnmarshalBinary(message))
 			read, foreign, damage := wire.Decode(message)
 			require.NotEmpty(t, append(foreign, damage...))
-			if name == "a type that there is not" {
-				require.Equal(t, int32(3), read.ApplicationProperties["n"], "the entries beside it stay")
+			if name == "unknown type" {
+				require.Equal(t, int32(3), read.ApplicationProperties["n"], "the other entries are kept")
 			}
 		})
 	}
@@ -120,7 +120,7 @@ func frame(channel uint16, handle byte, more bool, payload []byte) []byte {
 	return append(append(b, performative...), payload...)
 }
 
-// through sends bytes through a connection, a few at a time, and returns what its reader gets.
+// through writes bytes to a connection in small chunks and returns the bytes read.
 func through(t *testing.T, in []byte, chunk int) []byte {
 	t.Helper()
 	a, b := net.Pipe()
@@ -138,7 +138,7 @@ func through(t *testing.T, in []byte, chunk int) []byte {
 // parts reassembles each link's message as the client library does.
 func parts(t *testing.T, frames []byte) map[byte][]byte {
 	t.Helper()
-	const at = 8 + 13 // the size of what comes before the payload
+	const at = 8 + 13 // payload offset
 	messages := map[byte][]byte{}
 	for len(frames) > 0 {
 		size := binary.BigEndian.Uint32(frames)
@@ -176,10 +176,10 @@ func TestConn_SizeLimitIgnoresWrapping(t *testing.T) {
 	}
 
 	for name, tt := range map[string]struct{ in, want []byte }{
-		"a sender":           {attach(0x42, 0x80, 0, 0, 0, 0, 0, 4, 0, 0), attach(0x42, 0x80, 0, 0, 0, 0, 0, 0, 0, 0)},
-		"a small bound":      {attach(0x42, 0x53, 9), attach(0x42, 0x53, 0)},
-		"a sender with none": {attach(0x42, 0x44), attach(0x42, 0x44)},
-		"a receiver":         {attach(0x41, 0x80, 0, 0, 0, 0, 0, 4, 0, 0), attach(0x41, 0x80, 0, 0, 0, 0, 0, 4, 0, 0)},
+		"a sender":             {attach(0x42, 0x80, 0, 0, 0, 0, 0, 4, 0, 0), attach(0x42, 0x80, 0, 0, 0, 0, 0, 0, 0, 0)},
+		"small limit":          {attach(0x42, 0x53, 9), attach(0x42, 0x53, 0)},
+		"sender without limit": {attach(0x42, 0x44), attach(0x42, 0x44)},
+		"a receiver":           {attach(0x41, 0x80, 0, 0, 0, 0, 0, 4, 0, 0), attach(0x41, 0x80, 0, 0, 0, 0, 0, 4, 0, 0)},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, tt.want, through(t, tt.in, 9)) })
 	}
@@ -187,14 +187,14 @@ func TestConn_SizeLimitIgnoresWrapping(t *testing.T) {
 
 func TestConn_PassesOtherFrames(t *testing.T) {
 	for name, in := range map[string][]byte{
-		"an empty frame":               {0, 0, 0, 8, 2, 0, 0, 0},
-		"a frame that is cut":          frame(1, 1, false, []byte("x"))[:12],
-		"a header that is cut":         frame(1, 1, false, []byte("x"))[:5],
-		"a frame without an end":       {0xFF, 0xFF, 0xFF, 0xFF, 2, 0, 0, 0, 1, 2, 3, 4, 5},
-		"a size too small":             {0, 0, 0, 3, 1, 2, 3, 4, 5, 6, 7, 8, 9},
-		"a strange data offset":        {0, 0, 0, 9, 200, 0, 0, 0, 9},
-		"a transfer whose list is cut": join([]byte{0, 0, 0, 14, 2, 0, 0, 0}, []byte{0, 0x53, 0x14, 0xC0, 9, 1}),
-		"a sasl frame":                 {0, 0, 0, 12, 2, 1, 0, 0, 0, 0x53, 0x40, 0x45},
+		"an empty frame":          {0, 0, 0, 8, 2, 0, 0, 0},
+		"truncated frame":         frame(1, 1, false, []byte("x"))[:12],
+		"truncated header":        frame(1, 1, false, []byte("x"))[:5],
+		"oversized frame":         {0xFF, 0xFF, 0xFF, 0xFF, 2, 0, 0, 0, 1, 2, 3, 4, 5},
+		"a size too small":        {0, 0, 0, 3, 1, 2, 3, 4, 5, 6, 7, 8, 9},
+		"invalid data offset":     {0, 0, 0, 9, 200, 0, 0, 0, 9},
+		"truncated transfer list": join([]byte{0, 0, 0, 14, 2, 0, 0, 0}, []byte{0, 0x53, 0x14, 0xC0, 9, 1}),
+		"a sasl frame":            {0, 0, 0, 12, 2, 1, 0, 0, 0, 0x53, 0x40, 0x45},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, in, through(t, in, 5)) })
 	}
@@ -205,6 +205,6 @@ func FuzzConn(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte, chunk int) {
 		out := through(t, in, max(1, chunk%64))
 		require.GreaterOrEqual(t, len(out), len(in))
-		require.LessOrEqual(t, len(out), 2*len(in), "a frame has a header as long as what is added")
+		require.LessOrEqual(t, len(out), 2*len(in), "wrapping adds at most one header per frame")
 	})
 }

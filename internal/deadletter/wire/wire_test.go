@@ -135,7 +135,7 @@ func FuzzWhatTheClientLibraryDecodesIsDecodedAlike(f *testing.F) {
 	f.Add([]byte("\x00St@"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var want amqp.Message
-		if !decodes(&want, b) || strings.Contains(fmt.Sprint(want), "NaN") { // which is not equal to itself
+		if !decodes(&want, b) || strings.Contains(fmt.Sprint(want), "NaN") { // NaN never equals itself
 			return
 		}
 
@@ -158,7 +158,7 @@ func decodes(m *amqp.Message, b []byte) (ok bool) {
 	return m.UnmarshalBinary(b) == nil
 }
 
-// withoutSymbol returns a symbol as the string that the client library makes of it.
+// withoutSymbol converts a symbol to a string, as the client library does.
 func withoutSymbol(v any) any {
 	if s, ok := v.(amqp.Symbol); ok {
 		return string(s)

@@ -4,10 +4,12 @@
 const refresh = part => setTimeout(async () => {
   try {
     const response = document.hidden ? null : await fetch(part.dataset.live, { cache: "no-store" });
-    const fresh = response?.ok && new DOMParser().parseFromString(await response.text(), "text/html").getElementById(part.id);
+    const fresh = response?.ok &&
+      new DOMParser().parseFromString(await response.text(), "text/html").getElementById(part.id);
     if (fresh) {
       const focused = part.contains(document.activeElement) ? document.activeElement : null;
-      const again = focused?.id ? "#" + focused.id : focused?.href ? `a[href="${CSS.escape(focused.getAttribute("href"))}"]` : null;
+      const again = focused?.id ? "#" + focused.id
+        : focused?.href ? `a[href="${CSS.escape(focused.getAttribute("href"))}"]` : null;
       part.replaceChildren(...fresh.childNodes);
       Object.assign(part.dataset, fresh.dataset);
       if (!fresh.dataset.live) delete part.dataset.live;
@@ -21,7 +23,8 @@ document.querySelectorAll("[data-live]").forEach(refresh);
 const all = document.getElementById("all");
 if (all) {
   all.hidden = false;
-  all.addEventListener("change", () => document.getElementsByName("sequence").forEach(box => { box.checked = all.checked; }));
+  all.addEventListener("change", () =>
+    document.getElementsByName("sequence").forEach(box => { box.checked = all.checked; }));
 }
 
 // In the editor, Enter would otherwise press the form's first button, which only previews.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
@@ -118,7 +119,7 @@ func gunzip(data []byte, limit int) ([]byte, error) {
 func quoteLabel(label string) string {
 	const limit = 40
 	if len(label) > limit {
-		return strconv.QuoteToASCII(strings.ToValidUTF8(label[:limit], "")) + "..."
+		return strconv.QuoteToASCII(textfmt.Prefix(label, limit)) + "..."
 	}
 	return strconv.QuoteToASCII(label)
 }

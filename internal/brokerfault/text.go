@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/internal/tokenerror"
 )
 
@@ -116,9 +116,5 @@ func oneLine(s string, limit int) string {
 	if len(s) <= limit {
 		return s
 	}
-	end := limit - len("…")
-	for end > 0 && !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return s[:end] + "…"
+	return textfmt.Prefix(s, limit-len("…")) + "…"
 }

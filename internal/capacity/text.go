@@ -8,6 +8,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/orderworker/orderworker/internal/textfmt"
 )
 
 // Write prints the plan as a table followed by advice.
@@ -153,10 +155,7 @@ func noun(of string) string {
 
 // plural formats a count with its noun.
 func plural(n int, word string) string {
-	if n != 1 {
-		word += "s"
-	}
-	return number(float64(n)) + " " + word
+	return number(float64(n)) + " " + textfmt.Plural(n, word)
 }
 
 // days formats whole days as such, and other durations in Go syntax.

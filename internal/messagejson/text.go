@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/orderworker/orderworker/internal/textfmt"
 )
 
 // unmarshalAs unmarshals plain JSON. Want names the expected type for the error.
@@ -64,7 +66,7 @@ func truncate(text string) string {
 	if len(text) <= limit {
 		return text
 	}
-	return strings.ToValidUTF8(text[:limit], "") + "..."
+	return textfmt.Prefix(text, limit) + "..."
 }
 
 // kindName names a kind of JSON value in a sentence.

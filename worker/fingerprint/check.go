@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
@@ -52,11 +53,7 @@ func truncatePath[Path ~string | ~[]byte](path Path) string {
 	if len(path) <= MaxPath {
 		return string(path)
 	}
-	end := MaxPath
-	for !utf8.RuneStart(path[end]) {
-		end--
-	}
-	return string(path[:end]) + "…"
+	return textfmt.Prefix(path, MaxPath) + "…"
 }
 
 // Check validates that body is one JSON value and returns the first [*Problem] with its encoding,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/textfmt"
 )
 
 // functions returns the template functions. None returns markup, so every result is escaped.
@@ -50,10 +51,7 @@ func span(d time.Duration) string {
 }
 
 func plural(n int, noun string) string {
-	if n == 1 {
-		return fmt.Sprintf("%d %s", n, noun)
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	return fmt.Sprintf("%d %s", n, textfmt.Plural(n, noun))
 }
 
 // resultText spells out the results whose codes are not self-explanatory.

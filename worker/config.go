@@ -51,6 +51,12 @@ type Config struct {
 	// redeliveries. It costs one read per message, and keeps duplicates of committed messages from
 	// reaching the handler's dependencies. Defaults to false.
 	LookFirst bool
+	// GroupCommit commits messages that contend for a document in one transaction. A handler may
+	// then read writes that are never committed, in which case its result is discarded and it runs
+	// again. Enable it only if handlers make no external calls based on their reads, and use an ETag
+	// only as the condition of a change. It requires a [GroupStore], and has no effect with sessions
+	// or claims. Defaults to false.
+	GroupCommit bool
 	// DrainTimeout limits how long [Worker.Run] waits for in-flight messages during shutdown.
 	// Unfinished messages are abandoned within two more seconds. Defaults to 25s.
 	DrainTimeout time.Duration

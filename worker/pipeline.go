@@ -25,6 +25,7 @@ type Pipeline struct {
 	admitter         *admission.Admitter
 	manifest         *manifestGuard
 	store            Store
+	groups           GroupStore // nil without group commit
 	handler          Handler
 	handlerTimeout   time.Duration
 	storeTimeout     time.Duration
@@ -61,10 +62,16 @@ func NewPipeline(c Config, s Store, h Handler) (*Pipeline, error) {
 		return nil, err
 	}
 
+	groups, err := groupStoreOf(c, s)
+	if err != nil {
+		return nil, err
+	}
+
 	p := &Pipeline{
 		admitter:         a,
 		manifest:         newManifestGuard(c, s, a),
 		store:            s,
+		groups:           groups,
 		handler:          h,
 		handlerTimeout:   c.HandlerTimeout,
 		storeTimeout:     c.StoreTimeout,

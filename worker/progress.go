@@ -32,6 +32,11 @@ type progress struct {
 	lease *lease // the claim that is or may be held, or nil
 	turn  *turn  // the partition turn that is held, or nil
 
+	// pending is the state of a group while the message runs as its follower.
+	pending []Read
+	// groupWrites has [groupResult.inFlight] of each ambiguous write that included the message.
+	groupWrites []<-chan struct{}
+
 	// deadLettered is true if the message is in the dead-letter queue or about to be moved there.
 	deadLettered bool
 	// beforeDoubt is the cause that CauseClaimExpired replaced.

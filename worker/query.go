@@ -72,6 +72,7 @@ func (u *run) query(ctx context.Context, predicate string, args []any) ([]Read, 
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	u.seen.usedQuery = true
 	u.seen.queried = append(u.seen.queried, result.Documents...)
 
 	return result.Documents, err

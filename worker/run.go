@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 )
@@ -16,6 +17,10 @@ type run struct {
 	lease     *lease // nil unless the run holds the claim
 	// inherited holds documents as the previous run in this partition committed them.
 	inherited []Read
+	// pending holds documents as the group that invited this run would commit them.
+	pending []Read
+	// validated is true once that group's commit has validated all of the run's reads.
+	validated bool
 
 	// effects and err are what the call returned.
 	effects Effects
@@ -36,6 +41,9 @@ type observations struct {
 	unconfirmed bool
 	// stateful is true after any read, protected or not.
 	stateful bool
+	// usedPending is true after a read of a pending document, and usedQuery after a query.
+	usedPending bool
+	usedQuery   bool
 	// failed holds the store errors of protected reads that never succeeded, by id.
 	failed map[string]error
 	route  route
@@ -126,14 +134,32 @@ func (u *run) inherit(id string) (State, bool) {
 	return read.State, true
 }
 
-// fetch reads a document from the store.
+// fetch reads a document from the run's group, or else from the store.
 func (u *run) fetch(ctx context.Context, id string) (State, error) {
+	if read, ok := findRead(u.pending, id); ok {
+		return u.usePending(read)
+	}
+
 	var state State
 	err := u.readStore(ctx, func(ctx context.Context) (_ cost, err error) {
 		state, err = u.pipeline.store.Read(ctx, u.partition, id)
 		return cost{state.Calls, state.Charge}, err
 	})
 	return state, err
+}
+
+func (u *run) usePending(read Read) (State, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+
+	u.seen.stateful = true
+	u.seen.usedPending = true
+	if read.ETag == "" {
+		return State{}, fmt.Errorf("%w: %q in partition %q", ErrNotFound, read.ID, u.partition)
+	}
+
+	read.Content = bytes.Clone(read.Content)
+	return read.State, nil
 }
 
 // observed returns the observations so far.

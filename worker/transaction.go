@@ -20,7 +20,7 @@ func (p *Pipeline) transact(ctx context.Context, r *progress, g guards) {
 		p.prepare(ctx, r, g)
 	}
 	if !r.decided() {
-		g.store(ctx, r, p.commit)
+		p.commitWithFollowers(ctx, r, g)
 	}
 
 	p.confirm(ctx, r, g)
@@ -41,13 +41,8 @@ func (p *Pipeline) prepare(ctx context.Context, r *progress, g guards) {
 		r.Commit.Attempt = rand.Text()
 	}
 
-	p.awaitTurn(ctx, r, g)
-	if r.decided() {
-		return
-	}
-
 	// Claiming inside the guard avoids holding a claim through a downstream outage.
-	g.handler(ctx, r, func(ctx context.Context, r *progress) {
+	claimAndRun := func(ctx context.Context, r *progress) {
 		p.claim(ctx, r, g)
 		switch {
 		case r.decided(), r.stage == stagePrepared:
@@ -56,7 +51,12 @@ func (p *Pipeline) prepare(ctx context.Context, r *progress, g guards) {
 		default:
 			p.runHandler(ctx, r)
 		}
-	})
+	}
+
+	p.awaitTurn(ctx, r, g, claimAndRun)
+	if !r.decided() && r.stage != stagePrepared {
+		g.handler(ctx, r, claimAndRun)
+	}
 }
 
 func (p *Pipeline) runHandler(ctx context.Context, r *progress) {
@@ -70,7 +70,7 @@ func (p *Pipeline) runHandler(ctx context.Context, r *progress) {
 
 // execute calls h in a new run. It either prepares a commit or decides the pass.
 func (p *Pipeline) execute(ctx context.Context, r *progress, h Handler) {
-	u := &run{pipeline: p, partition: r.Commit.PartitionKey(), lease: r.lease}
+	u := &run{pipeline: p, partition: r.Commit.PartitionKey(), lease: r.lease, pending: r.pending}
 	if r.turn != nil {
 		u.inherited = r.turn.inherited
 	}
@@ -238,6 +238,11 @@ func (p *Pipeline) confirm(ctx context.Context, r *progress, g guards) {
 		return
 	}
 
+	p.awaitGroupWrites(ctx, r, g)
+	if !r.dependsOnReads() { // interrupted
+		return
+	}
+
 	// One read from the primary is a consistent snapshot, unless a failed commit saw later state.
 	_, storeDecided := errors.AsType[*UncertainError](r.Err)
 	storeDecided = storeDecided || errors.Is(r.Err, ErrConditionFailed)
@@ -245,7 +250,7 @@ func (p *Pipeline) confirm(ctx context.Context, r *progress, g guards) {
 	before := r.Cause
 
 	g.store(ctx, r, func(ctx context.Context, r *progress) {
-		if reread {
+		if reread && !r.run.validated {
 			p.reread(ctx, r, seen)
 		}
 		// The state may already include this message's own effects. A held claim rules that out.

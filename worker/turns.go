@@ -41,16 +41,42 @@ type turnQueue struct {
 	recent  [][]Read // the last turnHistory read sets
 	written []Read   // by the last commit
 	streak  int      // consecutive runs that inherited it
+
+	groupPenalty int // how often the maximum group size is halved
+	screenUntil  time.Time
 }
+
+// A turnState is what a message in a turnQueue is doing. Only group commit uses the last two, in
+// which a message keeps its place but is passed over.
+type turnState int
+
+const (
+	turnWaiting turnState = iota
+	turnRunning
+	turnFollowing
+	turnLookingUp
+)
 
 // A turn is one message's place in a turnQueue.
 type turn struct {
-	partition string
-	queue     *turnQueue
-	ready     chan struct{} // closed when the turn begins
+	partition  string
+	documentID string
+	queue      *turnQueue
+
+	state      turnState
+	wake       chan struct{} // receives a token when the state changes from turnWaiting
+	invitation *invitation   // set in turnFollowing
+	solo       bool          // true once the message has failed to join a group
+
+	began     time.Time
 	inherited []Read
 	patience  *time.Timer
 	left      bool
+}
+
+func (t *turn) wakeAs(state turnState) {
+	t.state = state
+	t.wake <- struct{}{}
 }
 
 // A footprint summarises a finished run for its partition.
@@ -61,29 +87,43 @@ type footprint struct {
 	lost    bool
 }
 
-// awaitTurn waits until the message may run in its partition.
-func (p *Pipeline) awaitTurn(ctx context.Context, r *progress, g guards) {
+// awaitTurn waits until the message may run in its partition. Meanwhile it may be invited to a
+// group, and then calls runHandler.
+func (p *Pipeline) awaitTurn(ctx context.Context, r *progress, g guards, runHandler step) {
 	partition := r.Commit.PartitionKey()
 	claims := p.claims.Lease > 0
 	if r.turn != nil || partition == r.Commit.DocumentID || !claims && !p.turns.readers.Load() {
 		return
 	}
 
-	t := p.turns.join(partition)
-	select {
-	case <-t.ready:
-	default:
-		g.await(ctx, r, t.ready)
-	}
-	if r.decided() {
-		p.turns.leave(t, nil)
-		return
-	}
+	t := p.turns.join(partition, r.Commit.DocumentID)
+	for !r.decided() {
+		select {
+		case <-t.wake:
+		default:
+			g.await(ctx, r, t.wake)
+		}
 
-	r.turn = t
-	if !claims {
-		t.patience = time.AfterFunc(turnPatience, func() { p.turns.leave(t, nil) })
+		solo := false
+		switch {
+		case r.decided():
+		case t.state == turnLookingUp:
+			g.store(ctx, r, p.lookFirst)
+		case t.state == turnFollowing:
+			solo = !p.follow(ctx, r, g, t.invitation, runHandler)
+		default:
+			r.turn = t
+			if !claims {
+				t.patience = time.AfterFunc(turnPatience, func() { p.turns.leave(t, nil) })
+			}
+			return
+		}
+
+		if !r.decided() {
+			p.turns.resume(t, solo)
+		}
 	}
+	p.turns.leave(t, nil)
 }
 
 // endTurn lets the next message of the partition run.
@@ -118,7 +158,7 @@ func (p *Pipeline) endTurn(r *progress) {
 	p.turns.leave(t, &f)
 }
 
-func (ts *turns) join(partition string) *turn {
+func (ts *turns) join(partition, documentID string) *turn {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 
@@ -128,7 +168,11 @@ func (ts *turns) join(partition string) *turn {
 		ts.partitions[partition] = q
 	}
 
-	t := &turn{partition: partition, queue: q, ready: make(chan struct{})}
+	t := &turn{partition: partition, documentID: documentID, queue: q, wake: make(chan struct{}, 1)}
+	if q.screening() {
+		t.wakeAs(turnLookingUp)
+	}
+
 	q.waiting = append(q.waiting, t)
 	q.admit(ts.limit(q))
 	return t
@@ -155,7 +199,7 @@ func (ts *turns) leave(t *turn, f *footprint) {
 	}
 
 	q.admit(ts.limit(q))
-	if q.running == 0 {
+	if q.running == 0 && len(q.waiting) == 0 {
 		delete(ts.partitions, t.partition)
 	}
 }
@@ -169,9 +213,14 @@ func (ts *turns) limit(q *turnQueue) int {
 
 // admit begins turns in order of arrival. Only a run that directly follows a commit inherits it.
 func (q *turnQueue) admit(limit int) {
-	for len(q.waiting) > 0 && q.running < limit {
-		t := q.waiting[0]
-		q.waiting = q.waiting[1:]
+	for q.running < limit {
+		i := slices.IndexFunc(q.waiting, func(t *turn) bool { return t.state == turnWaiting })
+		if i < 0 {
+			break
+		}
+
+		t := q.waiting[i]
+		q.waiting = slices.Delete(q.waiting, i, i+1)
 
 		if q.running == 0 && q.written != nil && q.streak < maxInherited {
 			t.inherited = q.written
@@ -181,7 +230,8 @@ func (q *turnQueue) admit(limit int) {
 		}
 
 		q.running++
-		close(t.ready)
+		t.began = time.Now()
+		t.wakeAs(turnRunning)
 	}
 	q.written = nil
 }
@@ -191,6 +241,10 @@ func (q *turnQueue) record(f footprint) {
 		q.calm /= 2
 	} else {
 		q.calm++
+	}
+
+	if !f.lost {
+		q.groupPenalty = max(q.groupPenalty-1, 0)
 	}
 
 	q.written = f.written

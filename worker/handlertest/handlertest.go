@@ -40,6 +40,7 @@ func New(t workertest.TB, c worker.Config, h worker.Handler, adjust ...func(*tes
 	if len(c.Outbox.Destinations) > 0 {
 		c.Outbox.Sender = discard{}
 	}
+	c.GroupCommit = false // the in-memory store has no groups
 	pipeline, err := worker.NewPipeline(c, store, h)
 	must(t, err)
 

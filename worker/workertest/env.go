@@ -167,6 +167,10 @@ type recordingStore struct {
 	byID bool
 }
 
+// NewGroup opts in to group commit. A commit that lacks an inbox record does not join a group, so it
+// still reaches Commit.
+func (s recordingStore) NewGroup(worker.Store) worker.Group { return s.Store.NewGroup(s.Store) }
+
 func (s recordingStore) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	needsRecord := len(c.Changes) > 0 || len(c.Documents) == 0 || len(c.Outcome) > 0
 	if needsRecord && !c.WithoutRecord && !s.InboxRecords() && !s.byID {

@@ -19,50 +19,66 @@ type Config struct {
 	// Concurrency is the maximum number of messages handled and committed concurrently. The same
 	// number again may be awaiting settlement. Defaults to 16.
 	Concurrency int
+
 	// Sessions must be true if the queue requires sessions. Each session's messages are processed
 	// strictly in order, and Concurrency limits the number of concurrent sessions.
 	Sessions bool
+
 	// SessionIdle is how long a session without messages is kept before another is accepted.
 	// Defaults to 2s, or to half of LockDuration when that is less.
 	SessionIdle time.Duration
+
 	// StopSessions pauses a session when one of its messages is dead-lettered, until that dead
 	// letter is reprocessed, resubmitted or discarded. The worker then owns the session state.
 	// Defaults to false.
 	StopSessions bool
+
 	// SessionMaxCrashes dead-letters a session message once the process has died this many times
 	// while handling it. Service Bus does not count those deliveries. Counting costs two writes of
 	// the session state per handler run. It must be at least 2. Defaults to 0, which is off.
 	SessionMaxCrashes int
+
 	// RateLimit is the maximum number of handler runs per second in this worker, including retries.
 	// Defaults to 0, which is unlimited.
 	RateLimit float64
+
 	// LockDuration must match the queue's lock duration. If the broker reports a different lock for
 	// a message, the worker uses the shorter of the two. Defaults to 60s.
 	LockDuration time.Duration
+
 	// MaxDeliveryCount must match the queue's maximum delivery count. Defaults to 10.
 	MaxDeliveryCount int
+
 	// HandlerTimeout limits one handler call. The lock is renewed while it runs. Defaults to 2m.
 	HandlerTimeout time.Duration
+
 	// StoreTimeout limits one store call, even if the store ignores its context. A commit starts
 	// only if the lock has at least this long left. Defaults to 10s or a quarter of LockDuration,
 	// whichever is less.
 	StoreTimeout time.Duration
+
 	// LookFirst looks up the inbox record before the handler runs for every message, not only for
 	// redeliveries. It costs one read per message, and keeps duplicates of committed messages from
 	// reaching the handler's dependencies. Defaults to false.
 	LookFirst bool
 	// GroupCommit commits messages that contend for a document in one transaction. A handler may
 	// then read writes that are never committed, in which case its result is discarded and it runs
-	// again. Enable it only if handlers make no external calls based on their reads, and use an ETag
-	// only as the condition of a change. It requires a [GroupStore], and has no effect with sessions
-	// or claims. Defaults to false.
+	// again. Enable it only if handlers make no external calls based on their reads, and use an
+	// ETag only as the condition of a change. It requires a [GroupStore], and has no effect with
+	// sessions or claims. Defaults to false.
 	GroupCommit bool
+
 	// DrainTimeout limits how long [Worker.Run] waits for in-flight messages during shutdown.
 	// Unfinished messages are abandoned within two more seconds. Defaults to 25s.
 	DrainTimeout time.Duration
 
-	Retry    RetryConfig
-	Breaker  BreakerConfig
+	// Retry configures the retries of failed messages.
+	Retry RetryConfig
+
+	// Breaker configures how store outages are detected and probed.
+	Breaker BreakerConfig
+
+	// Watchdog configures how stalled receivers are detected.
 	Watchdog WatchdogConfig
 
 	// Outbox configures the sending of [Effects.Messages].
@@ -83,12 +99,16 @@ type Config struct {
 	// Empty values are omitted.
 	Program string
 	Version string
+
 	// ServerAddress is the broker's host name, for metrics and spans. It is omitted if empty.
 	ServerAddress string
+
 	// Logger receives the worker's logs. If nil, they are discarded.
 	Logger *slog.Logger
+
 	// Observer receives every event. It may be nil.
 	Observer Observer
+
 	// TracerProvider and MeterProvider enable tracing and metrics. Either may be nil.
 	TracerProvider trace.TracerProvider
 	MeterProvider  metric.MeterProvider
@@ -98,29 +118,35 @@ type Config struct {
 type RetryConfig struct {
 	// Attempts is the number of attempts per delivery, including the first. Defaults to 4.
 	Attempts int
+
 	// Base is the initial backoff, which doubles with each attempt. The actual delay is uniformly
 	// random below the backoff (full jitter). Defaults to 500ms.
 	Base time.Duration
+
 	// Max caps the backoff. Defaults to 15s.
 	Max time.Duration
-	// HoldFor bounds how long a message is held, with its lock renewed, while the store is
-	// unavailable or its handler asks for a later retry. Then it is abandoned, and with each
-	// delivery it is held twice as long. Defaults to 10m.
+
+	// HoldFor limits how long a message is held, with its lock renewed, while the store is
+	// unavailable or its handler requests a later retry. The message is then abandoned. The limit
+	// doubles with each delivery. Defaults to 10m.
 	HoldFor time.Duration
+
 	// Spread is the total delay across all deliveries of a message whose handler keeps failing.
 	// Half of it precedes the last delivery, a quarter the one before, and so on. Defaults to 2h.
 	Spread time.Duration
+
 	// Defer hands long waits to the broker by deferring the message, instead of renewing its lock.
 	// Enable it only when every replica supports it: other receivers never see a deferred message.
 	// It has no effect with sessions or on partitioned entities. Defaults to false.
 	Defer bool
+
 	// MaxLocked is the number of messages or sessions that may wait under a lock. At this limit the
 	// worker pauses receiving, because lock renewals count towards throttling. Defaults to 2000.
 	MaxLocked int
 }
 
-// delayFor returns the delay before redelivery after the handler failed in the given delivery. most
-// is the maximum delivery count.
+// delayFor returns the delay before redelivery after the handler failed in the given delivery. The
+// delays double, and add up to about Spread.
 func (c RetryConfig) delayFor(delivery uint32, maxDeliveries int) time.Duration {
 	halves := max(maxDeliveries-int(max(delivery, 1)), 0)
 	wait := time.Duration(0)
@@ -146,9 +172,11 @@ type BreakerConfig struct {
 	// Failures is the number of consecutive unavailable results that open the breaker. Defaults to
 	// 5.
 	Failures int
+
 	// ProbeBase is the initial backoff between store probes, which doubles with each probe. Delays
 	// are jittered, but never shorter than the store's retry-after time. Defaults to 1s.
 	ProbeBase time.Duration
+
 	// ProbeMax caps the probe backoff. Defaults to 30s.
 	ProbeMax time.Duration
 }
@@ -164,9 +192,11 @@ type WatchdogConfig struct {
 	// queue, which is the only way to detect a silently dropped connection. Defaults to 15s, so an
 	// idle worker peeks four times a minute.
 	Silence time.Duration
+
 	// Stuck is how long a Service Bus client call may overrun its deadline before the worker stops
 	// waiting for it. Defaults to 10s.
 	Stuck time.Duration
+
 	// NotReceiving is how long a message may stay in the queue while this worker receives nothing,
 	// before the worker reports not ready. The time for which Retry.HoldFor lets another replica
 	// hold the message is added. Defaults to HandlerTimeout plus two lock durations, since another
@@ -186,22 +216,27 @@ func (c Config) withDefaults() Config {
 	c.HandlerTimeout = cmp.Or(c.HandlerTimeout, 2*time.Minute)
 	c.StoreTimeout = cmp.Or(c.StoreTimeout, min(10*time.Second, c.LockDuration/4))
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, 25*time.Second)
+
 	c.Retry.Attempts = cmp.Or(c.Retry.Attempts, 4)
 	c.Retry.Base = cmp.Or(c.Retry.Base, 500*time.Millisecond)
 	c.Retry.Max = cmp.Or(c.Retry.Max, 15*time.Second)
 	c.Retry.HoldFor = cmp.Or(c.Retry.HoldFor, 10*time.Minute)
 	c.Retry.Spread = cmp.Or(c.Retry.Spread, 2*time.Hour)
 	c.Retry.MaxLocked = cmp.Or(c.Retry.MaxLocked, 2000)
+
 	c.Breaker.Failures = cmp.Or(c.Breaker.Failures, 5)
 	c.Breaker.ProbeBase = cmp.Or(c.Breaker.ProbeBase, time.Second)
 	c.Breaker.ProbeMax = cmp.Or(c.Breaker.ProbeMax, 30*time.Second)
+
 	c.Watchdog.Silence = cmp.Or(c.Watchdog.Silence, 15*time.Second)
 	c.Watchdog.Stuck = cmp.Or(c.Watchdog.Stuck, 10*time.Second)
 	c.Watchdog.NotReceiving = cmp.Or(c.Watchdog.NotReceiving, c.Watchdog.Deaf,
 		max(c.HandlerTimeout+2*c.LockDuration, c.Watchdog.Silence))
+
 	c.Outbox.MaxMessageBytes = cmp.Or(c.Outbox.MaxMessageBytes, 256<<10)
 	c.Outbox.SweepEvery = cmp.Or(c.Outbox.SweepEvery, time.Minute)
 	c.Outbox.SweepAfter = cmp.Or(c.Outbox.SweepAfter, time.Minute)
+
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -161,7 +161,7 @@ func TestEffects_ValidationErrors(t *testing.T) {
 			withOutcome(strings.Repeat("[", 127) + strings.Repeat("]", 127)),
 			"an Outcome that cannot be stored",
 		},
-		{"duplicate member in the outcome", withOutcome(`{"x":1,"x":2}`), "twice"},
+		{"duplicate member in the outcome", withOutcome(`{"x":1,"x":2}`), "duplicate member"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{}, func(e *env) {

@@ -38,7 +38,7 @@ type Pipeline struct {
 	program          string
 	version          string
 	claims           ClaimConfig
-	outbox           Outbox // nil: the store keeps no messages
+	outbox           Outbox // nil if the store has no outbox
 	messages         OutboxConfig
 	dispatcher       *dispatcher
 	pool             *supervise.Pool // nil outside of a worker
@@ -101,7 +101,7 @@ func (p *Pipeline) Process(ctx context.Context, m *azservicebus.ReceivedMessage)
 	return r.Result
 }
 
-// finish makes the only pass of a message that no worker will retry.
+// finish makes a single pass and sends the outbox, for callers that do not retry.
 func (p *Pipeline) finish(ctx context.Context, r *progress) {
 	p.pass(ctx, r, unguarded{})
 	p.finalRelease(ctx, r)
@@ -116,7 +116,8 @@ func (p *Pipeline) finish(ctx context.Context, r *progress) {
 // A step is a part of a pass that calls the store or the handler.
 type step func(context.Context, *progress)
 
-// guards decide when a step may begin. See [guarded] for those of a worker.
+// guards decide when a step may begin. They let a worker apply its circuit breaker, rate limit and
+// lock checks without the pipeline depending on them. See [guarded].
 type guards interface {
 	store(context.Context, *progress, step)
 	handler(context.Context, *progress, step)
@@ -147,7 +148,8 @@ func (p *Pipeline) pass(ctx context.Context, r *progress, g guards) {
 	for runs := 1; !r.decided(); runs++ {
 		p.transact(ctx, r, g)
 
-		// The handler did not ask for these conditions, so callers of Process do not expect them.
+		// Rerun immediately if the conflict came from a check that the pipeline added. The handler
+		// set no such condition, so callers of Process do not expect to retry it.
 		lost := r.Cause == CauseStateMoved && r.run != nil
 		if lost && runs < maxRunsPerPass && (r.run.lostImplicitly(r.Err) || r.run.observed().unconfirmed) {
 			r.resume()

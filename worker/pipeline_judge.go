@@ -6,7 +6,7 @@ import (
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
-// maxDifferences bounds the paths that a conflict names.
+// maxDifferences limits the paths listed for a content conflict.
 const maxDifferences = 20
 
 // judge sets the result from the store's outcome.

@@ -59,17 +59,20 @@ func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) 
 	return key, record, err
 }
 
-// find asks the store for a record.
+// find reads an inbox record, within the store timeout.
 func (p *Pipeline) find(ctx context.Context, partition, documentID string) (Record, error) {
 	return callStore(ctx, p,
 		func(ctx context.Context) (Record, error) { return p.store.Find(ctx, partition, documentID) })
 }
 
-// lookFirst spares a repeated message its handler run. The commit decides in any case.
+// lookFirst looks up the inbox record, so that a committed message does not run the handler again.
+// It may miss a concurrent commit; the atomic commit is what prevents duplicates.
 func (p *Pipeline) lookFirst(ctx context.Context, r *progress) {
 	record, err := p.findRecord(ctx, r)
 
-	// The commit finds a record that this read missed, unless it is in an earlier location.
+	// A failed read is usually harmless, because the commit collides with an existing record. It
+	// cannot collide with one stored under earlier settings, and during an outage it would fail
+	// too.
 	if err != nil && !errors.Is(err, ErrNotFound) && (isOutage(err) || len(r.earlier) > 0) {
 		r.failed(ctx, err)
 		return
@@ -86,7 +89,8 @@ func (p *Pipeline) lookFirst(ctx context.Context, r *progress) {
 	}
 }
 
-// lookAfter replaces the result of a run that committed nothing if the message has a record.
+// lookAfter looks up the inbox record after a run that committed nothing. A handler may reject a
+// repeated message because of its own earlier effects, so a record overrides the run's result.
 func (p *Pipeline) lookAfter(ctx context.Context, r *progress) {
 	record, err := p.find(ctx, r.Commit.Partition, r.Commit.DocumentID)
 	switch {
@@ -97,7 +101,8 @@ func (p *Pipeline) lookAfter(ctx context.Context, r *progress) {
 	}
 }
 
-// judgeFound judges the message by a record that a lookup returned, if that settles anything.
+// judgeFound judges the message by a record from a lookup. An expired claim is left to the claim
+// step, and an ordinary document to the commit.
 func (p *Pipeline) judgeFound(r *progress, record Record) {
 	takeOver := record.Claim != nil && record.Claim.Over && p.claims.Lease > 0
 	if takeOver || record.ordinary() {

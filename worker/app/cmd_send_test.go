@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -43,7 +44,13 @@ func TestSend_CheckNeedsNoBroker(t *testing.T) {
 
 func TestSend_ExplainsUnreachableBroker(t *testing.T) {
 	t.Parallel()
-	environ := []string{"SERVICEBUS_CONNECTION_STRING=Endpoint=sb://127.0.0.1:1;SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true"}
+
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	require.NoError(t, listener.Close())
+	environ := []string{"SERVICEBUS_CONNECTION_STRING=Endpoint=sb://" + listener.Addr().String() +
+		";SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true"}
+
 	code, _, stderr := execute(t, environ, `{"message_id":"1","body":{}}`, "send")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, "message 1 was not sent")

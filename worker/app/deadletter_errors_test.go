@@ -44,7 +44,7 @@ func TestDeadletter_LocalErrorIsNotBrokerError(t *testing.T) {
 
 func TestDeadletter_StoreErrorIsNotBrokerError(t *testing.T) {
 	t.Parallel()
-	r := &review{config: config{connectionString: "Endpoint=sb://127.0.0.1:1"}}
+	r := &review{config: config{connectionString: "Endpoint=sb://broker.invalid"}}
 	err := r.explain(&worker.UnavailableError{Cause: context.DeadlineExceeded})
 	require.ErrorContains(t, err, "store unavailable")
 	require.NotContains(t, err.Error(), "broker")

@@ -113,18 +113,18 @@ func fired(t *testing.T, rows []logRow, delay time.Duration) (ever, still []stri
 func TestAlerts_RecordedIncidents(t *testing.T) {
 	simulation.Long(t)
 	tests := map[string]struct{ ever, still []string }{
-		"nothing-but-new-orders-and-duplicates":                            {},
-		"store-away-for-two-minutes":                                       {ever: []string{"store-outage"}},
-		"broker-away-for-two-minutes":                                      {},
-		"store-and-broker-away-together-for-110-seconds":                   {ever: []string{"store-outage"}},
-		"store-and-broker-away-together-and-the-store-for-good":            {ever: []string{"not-ready", "store-outage"}, still: []string{"not-ready"}},
-		"killed-while-the-store-is-away-and-started-again-when-it-is-back": {ever: []string{"store-outage"}},
-		"two-replicas-leave-while-the-broker-is-away":                      {},
-		"sixty-messages-with-other-content-under-stored-ids":               {ever: []string{"content-conflict"}},
-		"one-message-with-other-content":                                   {ever: []string{"content-conflict"}},
-		"a-destination-is-away-for-an-hour":                                {ever: []string{"outbox-waiting"}},
-		"a-handler-that-fails-for-a-while":                                 {ever: []string{"redelivery"}},
-		"no-right-on-the-store-from-the-first-start-on":                    {ever: []string{"not-ready", "store-outage"}, still: []string{"not-ready"}},
+		"normal-traffic":                      {},
+		"short-store-outage":                  {ever: []string{"store-outage"}},
+		"short-broker-outage":                 {},
+		"short-store-and-broker-outage":       {ever: []string{"store-outage"}},
+		"store-outage-outlasts-broker-outage": {ever: []string{"not-ready", "store-outage"}, still: []string{"not-ready"}},
+		"crash-during-store-outage":           {ever: []string{"store-outage"}},
+		"replicas-exit-during-broker-outage":  {},
+		"sixty-content-conflicts":             {ever: []string{"content-conflict"}},
+		"one-content-conflict":                {ever: []string{"content-conflict"}},
+		"destination-outage":                  {ever: []string{"outbox-waiting"}},
+		"transient-handler-failures":          {ever: []string{"redelivery"}},
+		"missing-store-permission":            {ever: []string{"not-ready", "store-outage"}, still: []string{"not-ready"}},
 	}
 	recorded, err := filepath.Glob("testdata/incidents/*.jsonl")
 	require.NoError(t, err)
@@ -143,13 +143,13 @@ func TestAlerts_RecordedIncidents(t *testing.T) {
 
 // A restart clears the previous process's state even if the platform did not log its termination.
 func TestNotReady_EndsOnRestart(t *testing.T) {
-	rows := slices.DeleteFunc(incident(t, "killed-while-the-store-is-away-and-started-again-when-it-is-back"), func(r logRow) bool { return r.Table != "" })
+	rows := slices.DeleteFunc(incident(t, "crash-during-store-outage"), func(r logRow) bool { return r.Table != "" })
 	ever, _ := fired(t, rows, 0)
 	require.NotContains(t, ever, "not-ready")
 }
 
 func TestNotReady_CoversLongRunningReplica(t *testing.T) {
-	rows := slices.DeleteFunc(incident(t, "store-and-broker-away-together-and-the-store-for-good"), func(r logRow) bool {
+	rows := slices.DeleteFunc(incident(t, "store-outage-outlasts-broker-outage"), func(r logRow) bool {
 		return strings.Contains(r.Log, "worker_started")
 	})
 	_, still := fired(t, rows, 0)
@@ -194,7 +194,7 @@ func TestAlerts_WindowsOverlap(t *testing.T) {
 
 func TestDeadLettersByReason_Counts(t *testing.T) {
 	query := strings.ReplaceAll(read(t, "queries/dead-letters-by-reason.kql"), "{app}", "ca-orderworker")
-	rows := append(incident(t, "sixty-messages-with-other-content-under-stored-ids"), logRow{Replica: "a", Log: "panic: no JSON"})
+	rows := append(incident(t, "sixty-content-conflicts"), logRow{Replica: "a", Log: "panic: no JSON"})
 	end := rows[len(rows)-2].TimeGenerated
 	rows[len(rows)-1].TimeGenerated = end
 	found, err := kql.Run(query, workspace(rows, time.Time{}, end), end)

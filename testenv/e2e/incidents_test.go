@@ -116,24 +116,24 @@ func (p *platform) sendOrders(prefix string, n int, body string) {
 // incidents produce the logs for the alert tests in infra/. Each starts after replica a has been
 // ready for a minute.
 var incidents = map[string]func(p *platform, a *runner){
-	"nothing but new orders and duplicates": func(p *platform, _ *runner) {
+	"normal traffic": func(p *platform, _ *runner) {
 		for range 3 {
 			p.sendOrders("o-", 20, `{"amount":40}`)
 			time.Sleep(10 * time.Minute)
 		}
 	},
-	"store away for two minutes": func(p *platform, _ *runner) {
+	"short store outage": func(p *platform, _ *runner) {
 		p.breakStore()
 		p.sendOrders("o-", 20, `{"amount":40}`)
 		time.Sleep(2 * time.Minute)
 		p.Faults.Clear()
 	},
-	"broker away for two minutes": func(p *platform, _ *runner) {
+	"short broker outage": func(p *platform, _ *runner) {
 		p.breakBroker()
 		time.Sleep(2 * time.Minute)
 		p.Faults.Clear()
 	},
-	"store and broker away together for 110 seconds": func(p *platform, _ *runner) {
+	"short store and broker outage": func(p *platform, _ *runner) {
 		p.breakStore()
 		p.sendOrders("o-", 20, `{"amount":40}`)
 		time.Sleep(5 * time.Second)
@@ -141,7 +141,7 @@ var incidents = map[string]func(p *platform, a *runner){
 		time.Sleep(110 * time.Second)
 		p.Faults.Clear()
 	},
-	"store and broker away together and the store for good": func(p *platform, _ *runner) {
+	"store outage outlasts broker outage": func(p *platform, _ *runner) {
 		p.breakStore()
 		p.sendOrders("o-", 20, `{"amount":40}`)
 		time.Sleep(5 * time.Second)
@@ -151,7 +151,7 @@ var incidents = map[string]func(p *platform, a *runner){
 		p.breakStore()
 		time.Sleep(40 * time.Minute)
 	},
-	"killed while the store is away and started again when it is back": func(p *platform, a *runner) {
+	"crash during store outage": func(p *platform, a *runner) {
 		p.breakStore()
 		p.sendOrders("o-", 20, `{"amount":40}`)
 		time.Sleep(2 * time.Minute)
@@ -159,7 +159,7 @@ var incidents = map[string]func(p *platform, a *runner){
 		p.Faults.Clear()
 		p.replica("a", worker.HandlerFunc(shop.Order))
 	},
-	"two replicas leave while the broker is away": func(p *platform, a *runner) {
+	"replicas exit during broker outage": func(p *platform, a *runner) {
 		b := p.replica("b", worker.HandlerFunc(shop.Order))
 		time.Sleep(time.Minute)
 		p.breakBroker()
@@ -168,17 +168,17 @@ var incidents = map[string]func(p *platform, a *runner){
 		p.kill("b", b)
 		p.Faults.Clear()
 	},
-	"sixty messages with other content under stored ids": func(p *platform, _ *runner) {
+	"sixty content conflicts": func(p *platform, _ *runner) {
 		p.sendOrders("o-", 60, `{"amount":40}`)
 		time.Sleep(time.Minute)
 		p.sendOrders("o-", 60, `{"amount":41}`)
 	},
-	"one message with other content": func(p *platform, _ *runner) {
+	"one content conflict": func(p *platform, _ *runner) {
 		p.sendOrders("o-", 1, `{"amount":40}`)
 		time.Sleep(time.Minute)
 		p.sendOrders("o-", 1, `{"amount":41}`)
 	},
-	"a destination is away for an hour": func(p *platform, a *runner) {
+	"destination outage": func(p *platform, a *runner) {
 		a.stopAndWait()
 		b := p.replica("b", worker.HandlerFunc(reserving))
 		require.NoError(p.t, p.Broker.SetStatus("stock", servicebus.Disabled))
@@ -191,7 +191,7 @@ var incidents = map[string]func(p *platform, a *runner){
 		require.Len(p.t, p.sentIDs(), 16)
 		b.stopAndWait()
 	},
-	"a handler that fails for a while": func(p *platform, a *runner) {
+	"transient handler failures": func(p *platform, a *runner) {
 		a.stopAndWait()
 		repaired := time.Now().Add(4 * time.Minute)
 		p.replica("b", worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
@@ -202,7 +202,7 @@ var incidents = map[string]func(p *platform, a *runner){
 		}))
 		p.sendOrders("o-", 8, `{"amount":40}`)
 	},
-	"no right on the store from the first start on": func(p *platform, a *runner) {
+	"missing store permission": func(p *platform, a *runner) {
 		a.stopAndWait()
 		p.Account.DenyData(0)
 		p.replica("b", worker.HandlerFunc(shop.Order))
@@ -219,7 +219,7 @@ func TestIncidents_MatchRecordedLogs(t *testing.T) {
 			golden := "../../infra/testdata/incidents/" + strings.ReplaceAll(name, " ", "-") + ".jsonl"
 			var rows []incidentRow
 			options := testenv.Options{}
-			if strings.HasPrefix(name, "a destination") {
+			if name == "destination outage" {
 				options.Config = strings.NewReader(twoQueues)
 				options.Queue = "orders"
 			}

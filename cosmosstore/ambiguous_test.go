@@ -18,14 +18,14 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// lostAnswers are the ways in which the answer to a write is lost.
-var lostAnswers = []struct {
+// lostResponses are the faults that leave a write's outcome unknown.
+var lostResponses = []struct {
 	name   string
 	action fault.Action
 }{
 	{"the connection is cut", fault.DropReply()},
 	{"the HTTP/2 stream is reset", fault.Action{Kind: fault.Drop, Condition: cosmosdb.StreamReset}},
-	{"the answer never comes", fault.Action{Kind: fault.Silence}},
+	{"the request times out", fault.Action{Kind: fault.Silence}},
 	{"408", fault.Reply(408, 0)},
 	{"410/1007", fault.Reply(410, 1007)},
 	{"410/21010", fault.Reply(410, 21010)},
@@ -33,7 +33,7 @@ var lostAnswers = []struct {
 	{"502", fault.Reply(502, 0)},
 	{"503", fault.Reply(503, 0)},
 	{"504", fault.Reply(504, 0)},
-	{"an answer that no create has", fault.Reply(200, 0)},
+	{"200 instead of 201", fault.Reply(200, 0)},
 	{"not modified", fault.Reply(304, 0)},
 	{"a redirect", fault.Reply(302, 0)},
 }
@@ -50,7 +50,7 @@ func TestLostResponse_RecognisesOwnWrite(t *testing.T) {
 		{"batch", history.ExecuteBatch, lines(2), setup{}, 0},
 		{"inbox record", history.ExecuteBatch, nil, withInboxRecords(time.Hour), 1},
 	} {
-		for _, tt := range lostAnswers {
+		for _, tt := range lostResponses {
 			t.Run(shape.name+" when "+tt.name, func(t *testing.T) {
 				inBubble(t, shape.setup, func(e *env) {
 					e.faults.Add(fault.On(shape.op).After(tt.action))
@@ -75,20 +75,20 @@ func TestLostResponse_RecognisesOwnWrite(t *testing.T) {
 }
 
 func TestLostResponse_RetriesOnce(t *testing.T) {
-	for _, tt := range lostAnswers[:2] {
+	for _, tt := range lostResponses[:2] {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
 				e.faults.Add(fault.On(history.CreateDocument).After(tt.action))
 				o := e.commit(commit("1042", `{}`))
 				require.NotNil(e.t, o.Existing)
-				require.Equal(e.t, 3, o.Calls, "the create, its repetition and the read: azcosmos must not replay by itself")
+				require.Equal(e.t, 3, o.Calls, "create, retry and read; azcosmos must not replay the write")
 			})
 		})
 	}
 }
 
 func TestLostResponse_ReportsAmbiguity(t *testing.T) {
-	for _, tt := range lostAnswers[:10] {
+	for _, tt := range lostResponses[:10] {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
 				e.faults.Add(fault.On(history.CreateDocument).Always().Before(tt.action))
@@ -96,7 +96,7 @@ func TestLostResponse_ReportsAmbiguity(t *testing.T) {
 				u := requireAs[*worker.UnavailableError](e.t, err)
 				require.True(e.t, u.Ambiguous)
 				require.Equal(e.t, 6, o.Calls)
-				require.NotContains(e.t, err.Error(), "1042", "no id of a message in the text")
+				require.NotContains(e.t, err.Error(), "1042", "the error must not contain the message id")
 			})
 		})
 	}
@@ -105,9 +105,9 @@ func TestLostResponse_ReportsAmbiguity(t *testing.T) {
 func TestCommit_Deadline(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		e.faults.Add(fault.On(history.CreateDocument).Always().Before(fault.Action{Kind: fault.Silence}))
-		begun := time.Now()
+		start := time.Now()
 		_, err := e.store.Commit(within(e.t, 4*time.Second), commit("1042", `{}`))
-		require.Equal(e.t, 4*time.Second, time.Since(begun))
+		require.Equal(e.t, 4*time.Second, time.Since(start))
 		u := requireAs[*worker.UnavailableError](e.t, err)
 		require.True(e.t, u.Ambiguous)
 		require.ErrorIs(e.t, err, context.DeadlineExceeded)
@@ -126,15 +126,15 @@ func TestCommit_ExpiredContextSendsNothing(t *testing.T) {
 	})
 }
 
-// refusing is a transport that reaches the account until it is told not to.
-type refusing struct {
+// failingDialer is a transport that fails to dial while down is set.
+type failingDialer struct {
 	cosmos interface {
 		Do(*http.Request) (*http.Response, error)
 	}
 	down atomic.Bool
 }
 
-func (r *refusing) Do(req *http.Request) (*http.Response, error) {
+func (r *failingDialer) Do(req *http.Request) (*http.Response, error) {
 	if r.down.Load() {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	}
@@ -142,8 +142,9 @@ func (r *refusing) Do(req *http.Request) (*http.Response, error) {
 }
 
 func TestCommit_DialErrorIsNotAmbiguous(t *testing.T) {
-	wire := &refusing{}
-	inBubble(t, setup{options: func(o *cosmosstore.Options) { wire.cosmos = o.Transport; o.Transport = wire }}, func(e *env) {
+	wire := &failingDialer{}
+	s := setup{options: func(o *cosmosstore.Options) { wire.cosmos = o.Transport; o.Transport = wire }}
+	inBubble(t, s, func(e *env) {
 		e.commit(commit("1", `{}`))
 		wire.down.Store(true)
 		_, err := e.store.Commit(e.ctx(), commit("1042", `{}`))
@@ -166,7 +167,8 @@ func requireAs[E error](t *testing.T, err error) E {
 
 func TestLostResponse_OfProbeIsNotAmbiguous(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
-		e.faults.Add(fault.On(history.CreateDocument).Before(fault.Reply(400, 0)), fault.On(history.CreateDocument).Nth(2).Always().Before(fault.DropReply()))
+		e.faults.Add(fault.On(history.CreateDocument).Before(fault.Reply(400, 0)),
+			fault.On(history.CreateDocument).Nth(2).Always().Before(fault.DropReply()))
 		_, err := e.store.Commit(e.ctx(), commit("1042", `{}`))
 		require.False(e.t, requireAs[*worker.UnavailableError](e.t, err).Ambiguous)
 	})

@@ -24,10 +24,12 @@ func sendBatch(
 	if r == nil {
 		return resultOf(opBatch, nil, err), nil
 	}
+
 	overall := resultOf(opBatch, r, nil)
 	if r.StatusCode != http.StatusOK && r.StatusCode != http.StatusMultiStatus {
 		return overall, nil
 	}
+
 	body, _ := azruntime.Payload(r)
 	return overall, valueOf[[]batchResult](body)
 }
@@ -44,7 +46,8 @@ type batchResult struct {
 
 // response derives one operation's response from the batch response.
 func (r batchResult) response(overall response) response {
-	overall.status, overall.substatus = r.Status, r.Substatus
+	overall.status = r.Status
+	overall.substatus = r.Substatus
 	overall.retryAfter = time.Duration(max(r.RetryAfter, 0)) * time.Millisecond
 	return overall
 }
@@ -72,14 +75,14 @@ func (o planned) op() operation {
 	return opBatchChange
 }
 
-// classifyBatch classifies a batch response and returns the index of the deciding operation. The HTTP
-// status matters only if it contradicts the operations. records is as in plan.
+// classifyBatch classifies a batch response and returns the index of the deciding operation. The
+// HTTP status matters only if it contradicts the operations. records is as in plan.
 func classifyBatch(status int, results []batchResult, operations []planned, records int) (outcome class, index int) {
 	if len(results) != len(operations) {
 		return unexpected, 0
 	}
 
-	first := map[class]int{} // of the operations of each class
+	first := map[class]int{} // index of the first operation in each class
 	succeeded := 0
 	for i, r := range results {
 		c := classify(operations[i].op(), r.response(response{}))
@@ -108,5 +111,5 @@ func classifyBatch(status int, results []batchResult, operations []planned, reco
 		}
 	}
 
-	return unexpected, 0 // every operation says that another one failed
+	return unexpected, 0 // every operation returned 424 Failed Dependency
 }

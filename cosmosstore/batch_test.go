@@ -15,7 +15,7 @@ func creates(n int) []planned {
 	return slices.Repeat([]planned{{Change: worker.Change{Kind: changeCreate}}}, n)
 }
 
-func TestJudgeBatch_UsesOperationStatus(t *testing.T) {
+func TestClassifyBatch_UsesOperationStatus(t *testing.T) {
 	tests := []struct {
 		name   string
 		status int
@@ -33,20 +33,20 @@ func TestJudgeBatch_UsesOperationStatus(t *testing.T) {
 		{"line too large", 207, []int{424, 413, 424}, 3, tooLarge, 1},
 		{"inbox record contended", 207, []int{449, 424}, 2, contended, 0},
 		{"line contended", 207, []int{424, 449, 424}, 3, contended, 1},
-		{"an inbox record that exists decides over a throttled line", 207, []int{409, 429}, 2, exists, 0},
-		{"a throttled line decides over a line that exists", 207, []int{424, 429, 409}, 3, unavailable, 1},
+		{"record conflict outranks throttled line", 207, []int{409, 429}, 2, exists, 0},
+		{"throttled line outranks line conflict", 207, []int{424, 429, 409}, 3, unavailable, 1},
 		{"line failed inside the service", 207, []int{424, 500}, 2, ambiguous, 1},
-		{"line refused", 207, []int{424, 400}, 2, rejected, 1},
-		{"no result although the status is good", 200, nil, 3, unexpected, 0},
+		{"line rejected", 207, []int{424, 400}, 2, rejected, 1},
+		{"200 without results", 200, nil, 3, unexpected, 0},
 		{"fewer results than operations", 200, []int{201, 201}, 3, unexpected, 0},
 		{"more results than operations", 200, []int{201, 201, 201}, 2, unexpected, 0},
-		{"all created under a failed status", 207, []int{201, 201}, 2, unexpected, 0},
-		{"a stray line of a batch that was refused", 207, []int{409, 201}, 2, exists, 0},
-		{"a stray line under a good status", 200, []int{409, 201}, 2, exists, 0},
-		{"an inbox record without its line", 207, []int{201, 409}, 2, unexpected, 0},
-		{"an inbox record without its line under a good status", 200, []int{201, 500}, 2, unexpected, 0},
-		{"a code that a create never has", 200, []int{200, 201}, 2, unexpected, 0},
-		{"all failed for another one", 207, []int{424, 424}, 2, unexpected, 0},
+		{"207 with all created", 207, []int{201, 201}, 2, unexpected, 0},
+		{"207 with stray line", 207, []int{409, 201}, 2, exists, 0},
+		{"200 with stray line", 200, []int{409, 201}, 2, exists, 0},
+		{"207 with missing line", 207, []int{201, 409}, 2, unexpected, 0},
+		{"200 with missing line", 200, []int{201, 500}, 2, unexpected, 0},
+		{"create returns 200", 200, []int{200, 201}, 2, unexpected, 0},
+		{"only failed dependencies", 207, []int{424, 424}, 2, unexpected, 0},
 		{"codes are missing", 200, []int{0, 0}, 2, unexpected, 0},
 	}
 
@@ -63,7 +63,7 @@ func TestJudgeBatch_UsesOperationStatus(t *testing.T) {
 	}
 }
 
-func TestJudgeBatch_FirstDocumentIsRecord(t *testing.T) {
+func TestClassifyBatch_FirstDocumentIsRecord(t *testing.T) {
 	results := []batchResult{{Status: 424}, {Status: 409}, {Status: 424}}
 	got, index := classifyBatch(207, results, creates(3), 2)
 	require.Equal(t, exists, got)
@@ -71,16 +71,22 @@ func TestJudgeBatch_FirstDocumentIsRecord(t *testing.T) {
 }
 
 func TestBatch_ParsesMalformedResults(t *testing.T) {
-	require.Equal(t, []batchResult{{Status: 429, Substatus: 3200, RetryAfter: 500}, {Status: 424}},
-		valueOf[[]batchResult]([]byte(`[{"statusCode":429,"subStatusCode":3200,"retryAfterMilliseconds":500,"x":1},{"statusCode":424}]`)))
-	for _, text := range []string{"", "null", "<html>", "{}", `[{"statusCode":"409"}]`, `[409]`, `[{"statusCode":201}`} {
+	require.Equal(
+		t,
+		[]batchResult{{Status: 429, Substatus: 3200, RetryAfter: 500}, {Status: 424}},
+		valueOf[[]batchResult](
+			[]byte(`[{"statusCode":429,"subStatusCode":3200,"retryAfterMilliseconds":500,"x":1},{"statusCode":424}]`),
+		),
+	)
+	for _, text := range []string{
+		"", "null", "<html>", "{}", `[{"statusCode":"409"}]`, `[409]`, `[{"statusCode":201}`,
+	} {
 		require.Empty(t, valueOf[[]batchResult]([]byte(text)), "%q", text)
 	}
 }
 
-// FuzzJudgeBatch holds every reply against the one promise: done means that each operation said 201
-// under a good status.
-func FuzzJudgeBatch(f *testing.F) {
+// FuzzClassifyBatch checks that a batch is done only if it returned 200 and every operation 201.
+func FuzzClassifyBatch(f *testing.F) {
 	f.Add(200, []byte(`[{"statusCode":201},{"statusCode":201}]`), 2, 1)
 	f.Add(207, []byte(`[{"statusCode":409},{"statusCode":201}]`), 2, 1)
 	f.Add(207, []byte(`[{"statusCode":424},{"statusCode":409}]`), 2, 2)

@@ -15,12 +15,8 @@ import (
 func (l layout) planChange(c worker.Commit, change worker.Change) (planned, error) {
 	p := planned{Change: change}
 	if l.byID() && change.ID != c.PartitionKey() {
-		return p, storable.HandlerFault(
-			"a change of document %+q in partition %+q. In a container whose partition key is the id that is outside "+
-				"of the partition",
-			change.ID,
-			c.PartitionKey(),
-		)
+		return p, storable.HandlerFault("a change of document %+q, which is outside partition %+q because the "+
+			"container is partitioned on /id", change.ID, c.PartitionKey())
 	}
 	if v := c.Version; v != nil && v.Document == change.ID {
 		p.version = v
@@ -44,7 +40,7 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 		return err
 	}
 	if p.TTL > 0 && l.defaultTTL == nil {
-		return incompatibility(fixTTLOff, "a change of document %+q asks for a time to live, and the container ignores it", p.ID)
+		return incompatibility(fixTTLOff, "a change of document %+q has a TTL, but TTL is off on the container", p.ID)
 	}
 	if err := storable.CheckSenderTTL(c, p.Change); err != nil && l.defaultTTL != nil {
 		return err
@@ -52,7 +48,7 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 
 	members := valueOf[document](p.Content)
 	if members == nil {
-		return storable.HandlerFault("content of document %+q that is not one JSON object", p.ID)
+		return storable.HandlerFault("content for document %+q that is not a JSON object", p.ID)
 	}
 
 	members = members.own()
@@ -74,17 +70,12 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 
 	if !place(members, []string{storable.MemberID}, p.ID) {
 		return storable.HandlerFault(
-			"a change of document %+q whose content has another id. Change that document, or leave the id out",
+			"a change of document %+q whose content has a different id. Make the ids match, or omit it",
 			p.ID)
 	}
 	if !l.placePartition(members, partition) {
-		return storable.HandlerFault(
-			"a change of document %+q whose content names another partition at %s. A message changes documents of its own "+
-				"partition %+q: see the setting of the partition",
-			p.ID,
-			l.keyPath,
-			partition,
-		)
+		return storable.HandlerFault("a change of document %+q whose content names another partition at %s. This "+
+			"message can only change documents in partition %+q; check WORKER_PARTITION", p.ID, l.keyPath, partition)
 	}
 	if len(exact) > 0 {
 		members[storable.MemberExact] = encoded(members.exactTexts(exact))
@@ -122,7 +113,7 @@ func (l layout) planPatch(p *planned) error {
 		first, _, _ := strings.Cut(strings.TrimPrefix(o.Path, "/"), "/")
 		if l.keyPathUnder(first) != nil {
 			return storable.HandlerFault(
-				"a patch of document %+q at %s, which is the partition key of the container. Leave it alone",
+				"a patch of document %+q at %s, but the partition key cannot be changed",
 				p.ID, o.Path)
 		}
 
@@ -142,7 +133,7 @@ func (l layout) planPatch(p *planned) error {
 		case worker.PatchIncrement:
 			n, ok := o.Value.(int64)
 			if !ok {
-				return storable.HandlerFault("an increment of document %+q at %s by a value that is no int64",
+				return storable.HandlerFault("an increment of document %+q at %s by a value that is not an int64",
 					p.ID, o.Path)
 			}
 			p.patch.AppendIncrement(o.Path, n)
@@ -153,7 +144,7 @@ func (l layout) planPatch(p *planned) error {
 	if p.Condition != "" {
 		conditions = append(conditions, "("+p.Condition[len(conditionPrefix):]+")")
 	}
-	if v := p.version; v != nil { // names are written in brackets, since some are words of the query language
+	if v := p.version; v != nil { // brackets allow names that are reserved words
 		at := "c['" + strings.ReplaceAll(v.Path[1:], "/", "']['") + "']"
 		conditions = append(conditions, fmt.Sprintf("(NOT IS_DEFINED(%s) OR %s < %d)", at, at, v.Value))
 	}
@@ -167,7 +158,7 @@ func (l layout) planPatch(p *planned) error {
 	return nil
 }
 
-// conditionPrefix begins every filter predicate, in the case that the service takes.
+// conditionPrefix begins every filter predicate, in the letter case that the service accepts.
 const conditionPrefix = "from c where "
 
 // warnOfContentTTL reports an expiry that comes from a change's content. The handler may have

@@ -36,11 +36,11 @@ func Findings(err error) []Finding {
 		return nil
 	}
 
-	cause, fix := err, "Correct the setting that it names."
+	cause, fix := err, "Correct this setting."
 	if m, ok := errors.AsType[*worker.MisconfiguredError](err); ok {
 		cause, fix = m.Cause, m.Fix
 	} else if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
-		fix := "Check that endpoint, network and account are up, and try again."
+		fix := "Check the endpoint, network access and the account's status, then try again."
 		if e, ok := errors.AsType[*resultError](u.Cause); ok && e.response.failure == noToken {
 			fix = tokenerror.Fix + "."
 		}
@@ -60,7 +60,7 @@ func Findings(err error) []Finding {
 	return found
 }
 
-// findingText is an error's text without the name of the package.
+// findingText returns an error's message without the package prefix.
 func findingText(err error) string { return strings.TrimPrefix(err.Error(), "cosmosstore: ") }
 
 // Check returns the problems of the account, the container and the options, faults first. It stores

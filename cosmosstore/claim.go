@@ -51,7 +51,7 @@ func decodeSteps(members []stepMember) (steps []worker.Step) {
 
 // Claim implements [worker.Store] with one create or replace.
 func (s *Store) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
-	return s.carryOut(ctx, &committer{commit: c, state: stateClaimed})
+	return s.execute(ctx, &committer{commit: c, state: stateClaimed})
 }
 
 // claim decodes a claim. Expiry uses only the service's clock; if now is unknown, only a zero lease
@@ -66,6 +66,7 @@ func (d document) claim(request map[string]json.RawMessage, now time.Time) *work
 		ETag:         d.etag(),
 		Since:        d.modifiedAt(),
 	}
+
 	c.Over = c.Lease <= 0 || now.Sub(c.Since) > c.Lease+leaseMargin
 	return c
 }
@@ -80,9 +81,12 @@ func (k *committer) resolveRecord(ctx context.Context, r *worker.Record) (*worke
 		return &worker.Outcome{Existing: r}, nil
 	}
 
-	c, own, claims := k.commit.Claim, r.Attempt == k.commit.Attempt, k.state == stateClaimed
+	c := k.commit.Claim
+	own := r.Attempt == k.commit.Attempt
+	claims := k.state == stateClaimed
+
 	switch {
-	case c != nil && r.Claim.ETag == c.ETag: // the version that the plan replaces says nothing of what became of that
+	case c != nil && r.Claim.ETag == c.ETag: // finding the version being replaced proves nothing
 		return nil, nil
 	case own && claims && k.isStored(r):
 		return &worker.Outcome{Claim: r.Claim}, nil
@@ -104,13 +108,15 @@ func (k *committer) isStored(r *worker.Record) bool {
 		r.Claim.DeadLettered == c.DeadLettered && slices.Equal(encodeSteps(r.Steps), encodeSteps(k.commit.Steps))
 }
 
-// replaceClaim lets the plan replace this version of the record, or create it where there is none.
+// replaceClaim revises the plan to replace this version of the record, or to create it if etag is
+// empty.
 func (k *committer) replaceClaim(ctx context.Context, etag string, number int) error {
 	var claim worker.ClaimRecord
 	if k.commit.Claim != nil {
 		claim = *k.commit.Claim
 	}
-	claim.ETag, claim.Number = etag, number
+	claim.ETag = etag
+	claim.Number = number
 	k.commit.Claim = &claim
 	return k.makePlan(ctx)
 }
@@ -121,7 +127,7 @@ func (k *committer) handleLostClaim(ctx context.Context) (*worker.Outcome, error
 	switch {
 	case err != nil:
 		return nil, err
-	case r == nil: // somebody has deleted it
+	case r == nil: // the claim was deleted
 		return nil, k.replaceClaim(ctx, "", k.commit.Claim.Number)
 	}
 	return k.resolveRecord(ctx, r)

@@ -29,7 +29,11 @@ func (e *env) claim(c worker.Commit, claim worker.ClaimRecord) worker.Commit {
 }
 
 func TestClaim_RequestsAndFormat(t *testing.T) {
-	inBubble(t, setup{options: func(o *cosmosstore.Options) { o.InboxRecords, o.InboxRecordTTL = true, time.Hour }}, func(e *env) {
+	s := setup{options: func(o *cosmosstore.Options) {
+		o.InboxRecords = true
+		o.InboxRecordTTL = time.Hour
+	}}
+	inBubble(t, s, func(e *env) {
 		c := commit("x-1", `{"amount":40}`, lines(2)...)
 		o, err := e.store.Claim(e.ctx(), func() worker.Commit {
 			c.Claim = &worker.ClaimRecord{Number: 1, Lease: time.Minute}
@@ -40,7 +44,7 @@ func TestClaim_RequestsAndFormat(t *testing.T) {
 		record := e.document(claimRecord)
 		require.Equal(t, "claimed", record["request"].(map[string]any)["state"])
 		require.NotContains(t, record["request"], "committedAt")
-		require.NotContains(t, record, "ttl", "a claim is not forgotten before somebody knows what became of it")
+		require.NotContains(t, record, "ttl", "an unresolved claim must not expire")
 		_, err = e.store.Find(e.ctx(), "", "x-1")
 		require.NoError(t, err)
 
@@ -66,24 +70,24 @@ func TestClaim_RequestsAndFormat(t *testing.T) {
 
 func TestClaim_RequiresInboxRecords(t *testing.T) {
 	for name, s := range map[string]setup{
-		"none are kept": {},
-		"a container whose partition key is the id": {options: withRecords, container: func(c *cosmosdb.ContainerSpec) { c.PartitionKey = []string{"/id"} }, unopened: true},
+		"inbox records off":  {},
+		"partitioned on /id": {options: withRecords, container: partitionedOn("/id"), unopened: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, s, func(e *env) {
 				if s.unopened {
 					_, err := cosmosstore.Open(e.ctx(), e.options)
-					var wrong *worker.MisconfiguredError
-					require.ErrorAs(t, err, &wrong)
+					var misconfigured *worker.MisconfiguredError
+					require.ErrorAs(t, err, &misconfigured)
 					return
 				}
 
 				c := commit("x-1", `{}`)
 				c.Claim = &worker.ClaimRecord{Number: 1, Lease: time.Minute}
 				_, err := e.store.Claim(e.ctx(), c)
-				var wrong *worker.MisconfiguredError
-				require.ErrorAs(t, err, &wrong)
-				require.Contains(t, wrong.Fix, "WORKER_INBOX_RECORD")
+				var misconfigured *worker.MisconfiguredError
+				require.ErrorAs(t, err, &misconfigured)
+				require.Contains(t, misconfigured.Fix, "WORKER_INBOX_RECORD")
 				require.Empty(t, e.account.Documents(database, container))
 			})
 		})
@@ -101,7 +105,7 @@ func TestClaim_NoExpiryWithoutDate(t *testing.T) {
 			c := e.claim(commit("x-1", `{}`), worker.ClaimRecord{Number: 1, Lease: time.Minute})
 			again := commit("x-1", `{}`)
 			time.Sleep(time.Minute + 5*time.Second)
-			require.Equal(t, worker.InProgress, judge(again, e.commit(again), `{}`), "some seconds are left for clocks of the service that differ")
+			require.Equal(t, worker.InProgress, judge(again, e.commit(again), `{}`), "the lease allows for clock skew")
 			time.Sleep(2 * time.Second)
 			want := worker.InProgress
 			if dated {
@@ -110,12 +114,12 @@ func TestClaim_NoExpiryWithoutDate(t *testing.T) {
 
 			require.Equal(t, want, judge(again, e.commit(again), `{}`))
 			e.claim(c, worker.ClaimRecord{Number: 1, ETag: c.Claim.ETag})
-			require.Equal(t, worker.ClaimExpired, judge(again, e.commit(again), `{}`), "a lease of zero needs no time")
+			require.Equal(t, worker.ClaimExpired, judge(again, e.commit(again), `{}`), "a zero lease needs no clock")
 		})
 	}
 }
 
-// undated is an account behind a proxy that takes the time out of each reply.
+// undated imitates a proxy that strips the Date header.
 type undated struct{ account *cosmosdb.Account }
 
 func (u undated) Do(r *http.Request) (*http.Response, error) {
@@ -135,10 +139,10 @@ func TestCommit_RecordBesideClaim(t *testing.T) {
 		want   worker.Judgement
 	}{
 		{"nothing", func(*env, worker.Commit) {}, func() worker.Commit { return commit("x-1", body) }, worker.Created},
-		{"no record any more, since somebody deleted it", func(e *env, _ worker.Commit) {
+		{"claim deleted", func(e *env, _ worker.Commit) {
 			require.Equal(e.t, 1, e.account.DeleteDocument(database, container, claimRecord))
 		}, func() worker.Commit { return commit("x-1", body) }, worker.Created},
-		{"a document of a worker that keeps no inbox records", func(e *env, _ worker.Commit) {
+		{"committed without a separate record", func(e *env, _ worker.Commit) {
 			o := e.options
 			o.InboxRecords = false
 			plain, err := cosmosstore.Open(e.ctx(), o)
@@ -151,10 +155,10 @@ func TestCommit_RecordBesideClaim(t *testing.T) {
 		{"one of its lines", func(e *env, _ worker.Commit) {
 			require.NoError(e.t, e.account.Seed(database, container, `{"id":"x-1~part.line-2","pk":"x-1"}`))
 		}, func() worker.Commit { return commit("x-1", body, lines(2)...) }, worker.Blocked},
-		{"a renewal whose answer was lost", func(e *env, c worker.Commit) {
+		{"lost renewal response", func(e *env, c worker.Commit) {
 			e.claim(c, worker.ClaimRecord{Number: 1, Lease: time.Minute, ETag: c.Claim.ETag})
 		}, func() worker.Commit { return commit("x-1", body) }, worker.Created},
-		{"its own commit whose answer was lost", func(e *env, c worker.Commit) { require.True(e.t, e.commit(c).Created) },
+		{"lost commit response", func(e *env, c worker.Commit) { require.True(e.t, e.commit(c).Created) },
 			func() worker.Commit { return commit("x-1", body, lines(1)...) }, worker.Own},
 		{"another commit", func(e *env, c worker.Commit) {
 			other := commit("x-1", body)
@@ -185,23 +189,22 @@ func TestCommit_RecordBesideClaim(t *testing.T) {
 	}
 }
 
-// TestClaim_IgnoresReplacedVersion lets the store find just the claim that it is
-// about to replace.
+// In each case, a lookup finds exactly the claim version that the write would replace.
 func TestClaim_IgnoresReplacedVersion(t *testing.T) {
 	const body = `{"amount":40}`
 	for name, run := range map[string]func(e *env, c worker.Commit){
-		"a line blocks the commit over a claim that was released": func(e *env, c worker.Commit) {
+		"blocking line after release": func(e *env, c worker.Commit) {
 			e.claim(c, worker.ClaimRecord{Number: 1, ETag: c.Claim.ETag, Released: true})
 			require.NoError(e.t, e.account.Seed(database, container, `{"id":"x-1~part.line-2","pk":"x-1"}`))
 			again := commit("x-1", body, lines(2)...)
 			require.Equal(e.t, worker.Blocked, judge(again, e.commit(again), body))
 		},
-		"something else answers a renewal": func(e *env, c worker.Commit) {
+		"unexpected response to renewal": func(e *env, c worker.Commit) {
 			e.faults.Add(fault.On(history.ExecuteBatch).Before(fault.Reply(200, 0)))
 			renewed := e.claim(c, worker.ClaimRecord{Number: 1, Lease: time.Minute, ETag: c.Claim.ETag})
 			require.NotEqual(e.t, c.Claim.ETag, renewed.Claim.ETag)
 		},
-		"something else answers a take-over": func(e *env, c worker.Commit) {
+		"unexpected response to takeover": func(e *env, c worker.Commit) {
 			e.faults.Add(fault.On(history.ExecuteBatch).Before(fault.Reply(200, 0)))
 			taken := e.claim(commit("x-1", body), worker.ClaimRecord{Number: 2, Lease: time.Minute, ETag: c.Claim.ETag})
 			require.Equal(e.t, 2, taken.Claim.Number)
@@ -220,7 +223,8 @@ func TestClaim_KeepsChangeConditions(t *testing.T) {
 		e.put("p", "e1", `{"data":{"version":5},"paid":0}`)
 		state, err := e.store.Read(e.ctx(), "p", "e1")
 		require.NoError(t, err)
-		paid := e.claim(changes("M1", "p", worker.Replace("e1", state.Content, state.ETag)), worker.ClaimRecord{Number: 1, Lease: time.Minute})
+		paid := e.claim(changes("M1", "p", worker.Replace("e1", state.Content, state.ETag)),
+			worker.ClaimRecord{Number: 1, Lease: time.Minute})
 		e.put("p", "e1", `{"data":{"version":6},"paid":1}`)
 		_, err = e.store.Commit(e.ctx(), paid)
 		var moved *worker.StateMovedError
@@ -228,14 +232,16 @@ func TestClaim_KeepsChangeConditions(t *testing.T) {
 		require.Equal(t, "e1", moved.Document)
 		record, err := e.store.Find(e.ctx(), "p", "M1")
 		require.NoError(t, err)
-		require.NotNil(t, record.Claim, "the claim is still its own")
+		require.NotNil(t, record.Claim, "the claim is still held")
 		paid.Changes = []worker.Change{worker.Patch("e1", worker.Increment("/paid", 40)), worker.Delete("gone", "")}
 		require.True(t, e.commit(paid).Created)
 
 		for _, kind := range []worker.ChangeKind{worker.ChangePatch, worker.ChangeUpsert} {
 			old := versioned(kind, 3, true)
-			old.Partition, old.MessageID = "p", string(kind)
-			old.Key.Value, old.DocumentID = string(kind), string(kind)
+			old.Partition = "p"
+			old.MessageID = string(kind)
+			old.Key.Value = string(kind)
+			old.DocumentID = string(kind)
 			o := e.commit(e.claim(old, worker.ClaimRecord{Number: 1, Lease: time.Minute}))
 			require.True(t, o.Stale)
 			record, err := e.store.Find(e.ctx(), "p", string(kind))
@@ -246,8 +252,6 @@ func TestClaim_KeepsChangeConditions(t *testing.T) {
 	})
 }
 
-// TestClaim_LostResponses loses requests and answers of the claim, of a renewal,
-// of the release and of the commit.
 func TestClaim_LostResponses(t *testing.T) {
 	steps := map[string]func(e *env, c worker.Commit) worker.Commit{
 		"claim": func(e *env, c worker.Commit) worker.Commit {
@@ -263,11 +267,18 @@ func TestClaim_LostResponses(t *testing.T) {
 	}
 
 	for lost := range steps {
-		for name, a := range map[string]fault.Action{"dropped": fault.DropReply(), "reset": {Kind: fault.Drop, Condition: cosmosdb.StreamReset}, "garbled": {Kind: fault.Garble},
-			"503": fault.Reply(503, 0), "408": fault.Reply(408, 0), "429": fault.Throttle(time.Millisecond), "449": fault.Reply(449, 0)} {
+		for name, a := range map[string]fault.Action{
+			"dropped": fault.DropReply(),
+			"reset":   {Kind: fault.Drop, Condition: cosmosdb.StreamReset},
+			"garbled": {Kind: fault.Garble},
+			"503":     fault.Reply(503, 0),
+			"408":     fault.Reply(408, 0),
+			"429":     fault.Throttle(time.Millisecond),
+			"449":     fault.Reply(449, 0),
+		} {
 			for _, after := range []bool{false, true} {
 				if name == "garbled" && !after {
-					continue // a page that refuses the request
+					continue // this would be a rejection, not a lost response
 				}
 
 				t.Run(fmt.Sprintf("%s, %s, after %v", lost, name, after), func(t *testing.T) {

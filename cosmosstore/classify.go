@@ -18,7 +18,7 @@ const (
 	opDelete        operation = "delete"
 	opRead          operation = "read"
 	opQuery         operation = "query"
-	opReadContainer operation = "container read" // of account and container, before anything else
+	opReadContainer operation = "container read" // account and container metadata
 	opProbe         operation = "probe"          // a write that can have no effect
 )
 
@@ -32,12 +32,11 @@ func withOperation(ctx context.Context, op operation) context.Context {
 // inBatch reports whether an operation is part of a batch that writes.
 func (op operation) inBatch() bool { return op == opBatchCreate || op == opBatchChange }
 
-// writeOperations are the operations that write, or are part of one that does.
 var writeOperations = []operation{opCreate, opBatch, opBatchCreate, opBatchChange, opDelete, opProbe}
 
 func (op operation) writes() bool { return slices.Contains(writeOperations, op) }
 
-// request is the request of which an operation is a part.
+// request returns the request that contains op.
 func (op operation) request() operation {
 	if op.inBatch() {
 		return opBatch
@@ -45,7 +44,8 @@ func (op operation) request() operation {
 	return op
 }
 
-// successStatuses lists each operation's success statuses. Any other status below 400 is unexpected.
+// successStatuses lists each operation's success statuses. Any other status below 400 is
+// unexpected.
 var successStatuses = map[operation][]int{
 	opCreate:        {http.StatusCreated},
 	opBatch:         {http.StatusOK},
@@ -64,7 +64,7 @@ type result struct {
 	response response
 }
 
-// resultOf is the result of a call of azcosmos.
+// resultOf classifies the return values of an azcosmos call.
 func resultOf(op operation, r *http.Response, err error) result {
 	resp := responseOf(r, err)
 	return result{op, classify(op, resp), resp}
@@ -84,28 +84,27 @@ const (
 	lagging
 	// contended: nothing happened, and a short random wait helps.
 	contended
-	// ambiguous: a write may have happened. The same write may be repeated, since it carries its
-	// nonce.
+	// ambiguous: a write may have happened. It is safe to retry, because it carries its attempt ID.
 	ambiguous
 	// unexpected: the response does not match the request. A write may have happened.
 	unexpected
 	// unavailable: nothing happened, and the store cannot be used now.
 	unavailable
-	// tooLarge: the documents are larger than the store takes.
+	// tooLarge: the request exceeds the size limit.
 	tooLarge
-	// partitionFull: the logical partition takes no more.
+	// partitionFull: the logical partition has reached its storage limit.
 	partitionFull
 	// misconfigured: nothing can be stored until an operator fixes the configuration.
 	misconfigured
 	// rejected: the request was rejected with an ambiguous status. Reading another document shows
 	// whether the cause is this message or the whole store.
 	rejected
-	// preconditionFailed: a document is no longer as it was read.
+	// preconditionFailed: an ETag or a patch condition did not match.
 	preconditionFailed
 )
 
-// classify categorises a response. It is a pure function and, with [meanings], the only place that
-// interprets status codes.
+// classify categorises a response. It is a pure function and, with [statusRules], the only place
+// that interprets status codes.
 func classify(op operation, resp response) class {
 	switch {
 	case slices.Contains(successStatuses[op], resp.status):
@@ -114,7 +113,10 @@ func classify(op operation, resp response) class {
 		return unavailable
 	case resp.failure == multiRegionWrites:
 		return misconfigured
-	case resp.failure != noFailure, resp.status == http.StatusRequestTimeout, resp.status == http.StatusGone, resp.status >= 500:
+	case resp.failure != noFailure,
+		resp.status == http.StatusRequestTimeout,
+		resp.status == http.StatusGone,
+		resp.status >= 500:
 		if op.writes() {
 			return ambiguous
 		}
@@ -141,16 +143,11 @@ const subOwnerMissing = 1003
 // statusRules lists the known error responses. The first match wins.
 var statusRules = []statusRule{
 	{nil, http.StatusTooManyRequests, 0, unavailable, ""},
-	{nil, 449, 0, contended, ""}, // "retry with", to one of several writes that meet
+	{nil, 449, 0, contended, ""}, // Retry With: concurrent writes collided
 
-	{nil, http.StatusForbidden, 3, unavailable, ""}, // this region takes no writes: a fail-over is going on
-	{
-		nil,
-		http.StatusForbidden,
-		1008,
-		unavailable,
-		"",
-	}, // the account is not found in this region: a fail-over is going on
+	// During a failover, a region may reject writes (3) or no longer host the account (1008).
+	{nil, http.StatusForbidden, 3, unavailable, ""},
+	{nil, http.StatusForbidden, 1008, unavailable, ""},
 	{nil, http.StatusForbidden, 1014, partitionFull, ""},
 	{nil, http.StatusForbidden, 5300, misconfigured, fixDataOnly},
 	{nil, http.StatusForbidden, 0, misconfigured, fixPermissions},
@@ -174,16 +171,8 @@ var statusRules = []statusRule{
 	{nil, http.StatusPaymentRequired, 0, rejected, fixProxy},
 	{nil, http.StatusMethodNotAllowed, 0, rejected, fixProxy},
 	{nil, http.StatusProxyAuthRequired, 0, rejected, fixProxy},
-	{
-		writeOperations,
-		0,
-		0,
-		rejected,
-		"The store answers reads and refuses every write. Check that the key or the role may write, that the container " +
-			"is the right one, and that nothing between the worker and the account changes requests; then look the status up in the " +
-			"documentation of Cosmos DB.",
-	},
-	{nil, 0, 0, rejected, "Look the status up in the documentation of Cosmos DB."},
+	{writeOperations, 0, 0, rejected, fixWritesRejected},
+	{nil, 0, 0, rejected, "Look up the status code in the Cosmos DB documentation."},
 }
 
 func ruleFor(op operation, resp response) statusRule {
@@ -191,7 +180,7 @@ func ruleFor(op operation, resp response) statusRule {
 		return (m.operations == nil || slices.Contains(m.operations, op)) &&
 			(m.status == 0 || m.status == resp.status) && (m.substatus == 0 || m.substatus == resp.substatus)
 	})
-	return statusRules[i] // the last fits any
+	return statusRules[i] // the last rule matches everything
 }
 
 // fixFor suggests a fix for a response classified as misconfigured.
@@ -203,21 +192,24 @@ func fixFor(op operation, resp response) string {
 }
 
 const (
-	fixMultiRegionWrites = "Switch off multi-region writes for the account, or use an account with one write region: in two " +
-		"regions both creates of one id succeed, and one of them is dropped later."
-	fixPermissions = "Give the identity a data plane role that may read metadata and create and read items, such as Cosmos DB Built-in " +
-		"Data Contributor, and check the firewall and private endpoint of the account. A new role takes some minutes to work. If all " +
-		"of that is right, check the clock of this machine: a signature of another time is refused like this too."
+	fixMultiRegionWrites = "Disable multi-region writes, or use an account with one write region. Otherwise Cosmos " +
+		"DB accepts conflicting creates and later discards one."
+	fixPermissions = "Assign the identity a data plane role that can read metadata and create and read items, " +
+		"such as Cosmos DB Built-in Data Contributor; a new assignment takes a few minutes. Also check the " +
+		"account's firewall and private endpoint, and the system clock: clock skew causes the same status."
 	fixMissing      = "Create the database and the container, or correct their names and the endpoint."
-	fixRequestLimit = "Cosmos DB takes requests of 2 MB. Find what limits them to less between the worker and the account, such as a proxy " +
-		"or a gateway, and raise its limit."
-	fixPartitionKey = "The partition key of the container has changed: it must be the one that the container had when the store read it. " +
-		"The store reads it again."
-	fixReadOnly = "Use a key that may write, which a read-only key may not, or an identity with a data plane role that may create " +
-		"items, such as Cosmos DB Built-in Data Contributor. If reads fail too, check that the key belongs to this account and " +
-		"has not been rotated."
-	fixCredential = "Check that the key belongs to this account and has not been rotated, or that the identity exists in its tenant; " +
-		"check the clock of this machine."
-	fixProxy = "Cosmos DB does not answer a write like this. Find what does between the worker and the account, such as a proxy, " +
-		"a gateway or a firewall, and let it pass POST requests to the account."
+	fixRequestLimit = "Cosmos DB accepts requests of up to 2 MB. Raise the request size limit of any proxy or " +
+		"gateway between the worker and the account."
+	fixPartitionKey = "The container's partition key has changed. The store reloads it automatically; check " +
+		"that the container was meant to be recreated."
+	fixReadOnly = "Use a read-write key, or an identity with a data plane role that can create items, such " +
+		"as Cosmos DB Built-in Data Contributor. If reads fail too, check that the key belongs to this account " +
+		"and has not been rotated."
+	fixCredential = "Check that the key belongs to this account and has not been rotated, or that the " +
+		"identity exists in its tenant. Also check the system clock."
+	fixProxy = "Cosmos DB does not return this status. Allow POST requests to the account in any proxy, " +
+		"gateway or firewall on the way."
+	fixWritesRejected = "Reads succeed but all writes are rejected. Check the container name, that the key or " +
+		"role has write permission, and that no proxy modifies requests. Then look up the status code in the " +
+		"Cosmos DB documentation."
 )

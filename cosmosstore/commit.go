@@ -32,7 +32,7 @@ func (s *Store) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, er
 	if len(c.Documents) > 0 && c.Documents[0].TTL > 0 && !s.opts.InboxRecords {
 		s.checkLifetime(ctx, c.Documents[0])
 	}
-	return s.carryOut(ctx, &committer{commit: c})
+	return s.execute(ctx, &committer{commit: c})
 }
 
 // committer holds the state of one commit across its writes. A method that returns neither an
@@ -42,11 +42,10 @@ type committer struct {
 	conn   *connection
 	stats  *requestStats
 	commit worker.Commit
-	// state is that of the inbox record to be written: empty for a commit with its documents,
-	// stateClaimed for a claim, and stateStale once a commit has turned out to be stale.
+	// state is the inbox record's state: empty for a normal commit, stateClaimed or stateStale.
 	state string
 	plan  plan
-	// last is the last write of the plan, zero when there was none.
+	// last is the plan's latest write. It is zero before the first.
 	last      writeResult
 	conflicts int
 	// ownReads are documents that the plan depends on and the handler did not read. If one changes,
@@ -56,30 +55,33 @@ type committer struct {
 	checksDenied bool
 }
 
-// carryOut runs a committer on the session of the store, and counts its requests.
-func (s *Store) carryOut(ctx context.Context, k *committer) (worker.Outcome, error) {
+// execute runs a committer on the store's connection and counts its requests.
+func (s *Store) execute(ctx context.Context, k *committer) (worker.Outcome, error) {
 	ctx, k.stats = withRequestStats(ctx)
 	conn, err := s.connection(ctx)
 	if err != nil {
 		return worker.Outcome{}, err
 	}
 
-	k.store, k.conn = s, conn
+	k.store = s
+	k.conn = conn
 	if err := k.makePlan(ctx); err != nil {
 		return worker.Outcome{}, err
 	}
+
 	k.warnOfContentTTL(ctx)
 	k.warnOfMissingRecord(ctx)
 
 	o, err := k.run(ctx)
 	if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
-		u.Ambiguous = k.stats.unconfirmedWrites > 0 // whatever the last request got
+		u.Ambiguous = k.stats.unconfirmedWrites > 0 // an earlier write may have succeeded
 	}
 	if o == nil {
 		o = &worker.Outcome{}
 	}
 
-	o.Calls, o.Charge = k.stats.count, k.stats.charge
+	o.Calls = k.stats.count
+	o.Charge = k.stats.charge
 	return *o, err
 }
 
@@ -111,7 +113,7 @@ func (k *committer) run(ctx context.Context) (*worker.Outcome, error) {
 
 // try writes the plan once.
 func (k *committer) try(ctx context.Context) (*worker.Outcome, error) {
-	if k.last.failedOnChange() { // the plan rested on an outdated read
+	if k.last.failedOnChange() { // the plan depends on an outdated read
 		k.ownReads = nil
 		if err := k.makePlan(ctx); err != nil {
 			return nil, err
@@ -151,12 +153,13 @@ func (k *committer) makePlan(ctx context.Context) (err error) {
 	if err == nil && k.state != stateClaimed {
 		k.protect(ctx)
 	}
+
 	return err
 }
 
 func (k *committer) planIsNew() bool { return k.last.class == 0 }
 
-// retryDelay is the pause after a write that is worth another try.
+// retryDelay returns how long to wait before repeating the last write.
 func (k *committer) retryDelay(tries int) time.Duration {
 	if k.last.class == exists && k.last.op != opBatchChange {
 		return conflictDelay
@@ -178,7 +181,7 @@ func (k *committer) successOutcome() *worker.Outcome {
 func (k *committer) handleFailure(ctx context.Context) (*worker.Outcome, error) {
 	w := k.last
 	if w.op.inBatch() {
-		k.stats.unconfirmedWrites-- // the batch was rolled back, and its reply says so
+		k.stats.unconfirmedWrites-- // the response confirms a rollback
 	}
 
 	switch {
@@ -219,11 +222,11 @@ func (k *committer) lookup() lookup {
 // writeResult is the result of one write.
 type writeResult struct {
 	result
-	// index is the operation of the plan that decided.
+	// index is the position of the operation that determined the result.
 	index int
-	// etag is the ETag of the document that the first operation left.
+	// etag is the ETag that the first operation returned.
 	etag string
-	// results are those of a batch's operations.
+	// results has one entry per batch operation.
 	results []batchResult
 	// expired is true if the operation timed out, which ends the retries.
 	expired bool
@@ -231,7 +234,8 @@ type writeResult struct {
 
 // failedOnChange reports whether the batch failed on the precondition of a change.
 func (w writeResult) failedOnChange() bool {
-	return (w.op == opBatchChange || w.op == opDelete) && (w.class == exists || w.class == preconditionFailed || w.class == absent)
+	return (w.op == opBatchChange || w.op == opDelete) &&
+		(w.class == exists || w.class == preconditionFailed || w.class == absent)
 }
 
 // write sends a plan once. A single create and an outbox delete are point operations, because a
@@ -258,7 +262,7 @@ func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult
 	switch w.class {
 	case done, preconditionFailed, absent:
 		s.pendingProbe.Store(nil)
-	case exists: // true only when the document is found
+	case exists: // proves nothing until the conflicting document is found
 	default:
 		s.requireProbe(w.op)
 	}
@@ -283,13 +287,15 @@ func writeBatch(ctx context.Context, conn *connection, key azcosmos.PartitionKey
 		w.etag = results[0].ETag
 	}
 	if w.index < len(results) && w.class != done && w.class != unexpected {
-		w.op, w.response = p.operations[w.index].op(), results[w.index].response(overall.response)
+		w.op = p.operations[w.index].op()
+		w.response = results[w.index].response(overall.response)
 	}
 
 	return w
 }
 
-// warnOfMissingRecord reports effects that need an inbox record in a container that cannot hold one.
+// warnOfMissingRecord reports effects that need an inbox record in a container that cannot hold
+// one.
 func (k *committer) warnOfMissingRecord(ctx context.Context) {
 	if !k.commit.ImpliedRecord || k.commit.Version != nil || !k.conn.layout.byID() {
 		return

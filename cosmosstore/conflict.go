@@ -12,7 +12,7 @@ import (
 // maxConflicts limits the creates that conflict with a document that cannot be found.
 const maxConflicts = 2
 
-// failedOperation is the operation that decided the last write.
+// failedOperation returns the operation on which the last write failed.
 func (k *committer) failedOperation() planned { return k.plan.operations[k.last.index] }
 
 // handleConflict handles a write that failed because one of the message's documents exists.
@@ -20,8 +20,7 @@ func (k *committer) handleConflict(ctx context.Context) (*worker.Outcome, error)
 	k.conflicts++
 	ids, i := k.plan.recordIDs(), k.last.index
 	if i < k.plan.records {
-		// The document that refused the write comes first. When it cannot be read, as when it has
-		// expired, another one decides.
+		// Read the conflicting document first. If it has expired, another may carry the record.
 		ids = slices.Concat(ids[i:], ids[:i])
 	}
 
@@ -33,8 +32,7 @@ func (k *committer) handleConflict(ctx context.Context) (*worker.Outcome, error)
 		return o, err
 	}
 	if i >= k.plan.records {
-		// The record should not exist then, but the batch may be an earlier try's, and a unique key
-		// refuses a document that does not exist.
+		// A unique key can reject a document whose id is free, so confirm that the part exists.
 		found, err := k.lookup().get(ctx, k.failedOperation().ID)
 		if err != nil {
 			return nil, err
@@ -78,6 +76,7 @@ func (k *committer) handleChange(ctx context.Context) (*worker.Outcome, error) {
 	case c.Kind != worker.ChangePatch, gone && handlerRead && c.ETag != "":
 		return nil, k.movedError()
 	}
+
 	return nil, k.handlePatch(ctx, c, gone)
 }
 
@@ -114,6 +113,7 @@ func (k *committer) handlePatch(ctx context.Context, c planned, gone bool) error
 	case c.Condition != "":
 		return conditionFailed(c.ID)
 	}
+
 	return k.movedError()
 }
 

@@ -14,40 +14,40 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// TestConflict_ReturnsRecord walks each path on which a store can learn that a
-// document exists. On each of them equal content must come out as a duplicate and other content as
-// a conflict: none may skip the comparison.
+// No path that discovers an existing document may skip the content comparison.
 func TestConflict_ReturnsRecord(t *testing.T) {
-	const stored, equal, other = `{"accounts":[{"id":"12345"}]}`, `{"accounts": [{"id": "12345"}]}`, `{"accounts":[{"id":"54321"}]}`
+	const stored, equal = `{"accounts":[{"id":"12345"}]}`, `{"accounts": [{"id": "12345"}]}`
+	const other = `{"accounts":[{"id":"54321"}]}`
 	create, batch, read := history.CreateDocument, history.ExecuteBatch, history.ReadDocument
 	reply := func(status int, body string) fault.Action {
 		return fault.Action{Kind: fault.Refuse, Status: status, Body: body}
 	}
+
 	paths := []struct {
 		name   string
 		parts  int
-		op     string // where the fault strikes, and how often
+		op     string // the operation that fails
 		times  int
 		action fault.Action
 	}{
-		{"a single create is refused", 0, create, 1, fault.Action{}},
-		{"a batch is refused by its inbox record", 1, batch, 1, fault.Action{}},
-		{"a create is repeated after its answer was lost", 0, create, 1, fault.DropReply()},
-		{"a batch is repeated after its answer was lost", 1, batch, 1, fault.DropReply()},
-		{"a create is refused after it was throttled", 0, create, 2, fault.Throttle(time.Second)},
-		{"a batch is refused after it was throttled", 1, batch, 2, fault.Throttle(time.Second)},
-		{"a create is refused after it was contended", 0, create, 3, fault.Reply(449, 0)},
-		{"a batch is refused after a line was contended", 1, batch, 1, reply(207, `[{"statusCode":424},{"statusCode":449}]`)},
+		{"create conflicts", 0, create, 1, fault.Action{}},
+		{"batch conflicts", 1, batch, 1, fault.Action{}},
+		{"create retried after lost response", 0, create, 1, fault.DropReply()},
+		{"batch retried after lost response", 1, batch, 1, fault.DropReply()},
+		{"create retried after throttling", 0, create, 2, fault.Throttle(time.Second)},
+		{"batch retried after throttling", 1, batch, 2, fault.Throttle(time.Second)},
+		{"create retried after contention", 0, create, 3, fault.Reply(449, 0)},
+		{"batch retried after contention", 1, batch, 1, reply(207, `[{"statusCode":424},{"statusCode":449}]`)},
 		{"a batch has no results and is read back", 1, batch, 1, reply(200, "[]")},
 		{"a batch has too few results and is read back", 1, batch, 1, reply(200, `[{"statusCode":201}]`)},
-		{"a batch has results that are no JSON", 1, batch, 1, reply(207, `<html>busy</html>`)},
-		{"a batch claims that everything failed for another", 1, batch, 1, reply(207, `[{"statusCode":424},{"statusCode":424}]`)},
-		{"a batch claims success and failure at once", 1, batch, 1, reply(200, `[{"statusCode":409},{"statusCode":201}]`)},
-		{"a create has a status that no create has", 0, create, 1, reply(200, "")},
-		{"the first replica asked lags behind", 0, read, 1, fault.Action{Kind: fault.Lag}},
+		{"batch results are not JSON", 1, batch, 1, reply(207, `<html>busy</html>`)},
+		{"batch has only failed dependencies", 1, batch, 1, reply(207, `[{"statusCode":424},{"statusCode":424}]`)},
+		{"batch reports both success and failure", 1, batch, 1, reply(200, `[{"statusCode":409},{"statusCode":201}]`)},
+		{"create returns 200", 0, create, 1, reply(200, "")},
+		{"replica lags once", 0, read, 1, fault.Action{Kind: fault.Lag}},
 		{"no document is found at first", 0, read, 1, fault.Reply(404, 0)},
-		{"the session token is not reached at first", 0, read, 2, fault.Reply(404, 1002)}, // azcosmos asks twice by itself
-		{"the first read is cut off", 0, read, 1, reply(200, `{"id":"skip-1","order":{"acc`)},
+		{"the session token is not reached at first", 0, read, 2, fault.Reply(404, 1002)}, // the SDK retries
+		{"the first read is truncated", 0, read, 1, reply(200, `{"id":"skip-1","order":{"acc`)},
 		{"a read is throttled", 0, read, 1, fault.Throttle(time.Second)},
 		{"a read fails once", 0, read, 1, fault.Reply(500, 0)},
 		{"a read is dropped", 0, read, 1, fault.DropReply()},
@@ -66,7 +66,7 @@ func TestConflict_ReturnsRecord(t *testing.T) {
 					o := e.commit(c)
 					require.NotNil(e.t, o.Existing)
 					require.Equal(e.t, arrived.want, judge(c, o, arrived.body))
-					require.Equal(e.t, tt.times, e.faults.Applied(), "the fault must have struck")
+					require.Equal(e.t, tt.times, e.faults.Applied(), "the fault must have been injected")
 					require.JSONEq(e.t, stored, string(o.Existing.Content))
 				})
 			})
@@ -119,7 +119,15 @@ func TestCommit_ConcurrentCopies(t *testing.T) {
 				if count[result{worker.Created, true}] == 1 {
 					require.Equal(e.t, map[result]int{{worker.Created, true}: 1, {worker.Conflict, false}: 50}, count)
 				} else {
-					require.Equal(e.t, map[result]int{{worker.Created, false}: 1, {worker.Duplicate, false}: 49, {worker.Conflict, true}: 1}, count)
+					require.Equal(
+						e.t,
+						map[result]int{
+							{worker.Created, false}:   1,
+							{worker.Duplicate, false}: 49,
+							{worker.Conflict, true}:   1,
+						},
+						count,
+					)
 				}
 
 				require.Equal(e.t, 1+parts, e.account.Count(database, container))
@@ -132,21 +140,22 @@ func TestConflict_UnreadableIsRetried(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		e.commit(commit("1", `{}`))
 		e.faults.Add(fault.On(history.ReadDocument).Always().Before(fault.Reply(404, 0)))
-		e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(batchReply(207, 404)))
-		begun := time.Now()
+		e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(batchResponse(207, 404)))
+		start := time.Now()
 		o, err := e.store.Commit(e.ctx(), commit("1", `{}`))
 		u := requireAs[*worker.UncertainError](e.t, err)
 		require.Equal(e.t, reason.ConflictUnread, u.Reason)
-		require.Equal(e.t, 2+2*(1+1)+1, o.Calls, "two creates, a read and a look at the primary after each, and a write that tells "+
-			"whether the store refuses every one")
-		require.Less(e.t, time.Since(begun), 2*time.Second)
+		require.Equal(e.t, 2+2*(1+1)+1, o.Calls, "two creates, a replica and a primary read after each, and a probe")
+		require.Less(e.t, time.Since(start), 2*time.Second)
 	})
 }
 
 func TestConflict_UniqueKey(t *testing.T) {
 	unique := func(s *cosmosdb.ContainerSpec) {
-		s.PartitionKey, s.UniqueKeys = []string{"/pk"}, [][]string{{"/type"}}
+		s.PartitionKey = []string{"/pk"}
+		s.UniqueKeys = [][]string{{"/type"}}
 	}
+
 	inBubble(t, setup{container: unique}, func(e *env) {
 		require.NoError(e.t, e.account.Seed(database, container, `{"id":"other","pk":"1","type":"order"}`))
 		_, err := e.store.Commit(e.ctx(), commit("1", `{}`))
@@ -154,7 +163,7 @@ func TestConflict_UniqueKey(t *testing.T) {
 		require.Equal(e.t, reason.ConflictUnread, u.Reason)
 		require.Contains(e.t, u.Detail, "unique key of the container (/type)")
 
-		for range 4 { // two lines of one type break the unique key, however many messages have them
+		for range 4 { // two lines of one type always violate the unique key
 			o, err := e.store.Commit(e.ctx(), commit(fmt.Sprintf("n-%d", hosts.Add(1)), `{}`, lines(2)...))
 			require.Empty(e.t, o.Blocking, "no line blocks")
 			u = requireAs[*worker.UncertainError](e.t, err)
@@ -175,7 +184,8 @@ func TestConflict_RecreatesExpiredDocument(t *testing.T) {
 		require.NoError(e.t, e.account.Seed(database, container, `{"id":"2","pk":"2","ttl":10}`))
 		time.Sleep(11 * time.Second)
 		_, err := e.store.Commit(e.ctx(), commit("2", `{}`))
-		require.Equal(e.t, reason.ConflictUnread, requireAs[*worker.UncertainError](e.t, err).Reason, "it is never purged")
+		require.Equal(e.t, reason.ConflictUnread, requireAs[*worker.UncertainError](e.t, err).Reason,
+			"it is never purged")
 	})
 }
 
@@ -190,9 +200,9 @@ func TestConflict_WaitsForPurge(t *testing.T) {
 
 func TestConflict_ReplicaLag(t *testing.T) {
 	for name, lag := range map[string]cosmosdb.Lag{
-		"it lags by 100 ms":                            {By: 100 * time.Millisecond},
-		"it sees nothing new for ever":                 {Frozen: true},
-		"it cannot reach the session token for 300 ms": {By: 300 * time.Millisecond, Tokens: true},
+		"100 ms":                          {By: 100 * time.Millisecond},
+		"frozen":                          {Frozen: true},
+		"300 ms behind the session token": {By: 300 * time.Millisecond, Tokens: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
@@ -226,7 +236,7 @@ func TestCommit_SingleRejectionIsNotOutage(t *testing.T) {
 				e.commit(commit("1", `{}`))
 				e.faults.Add(fault.On(history.ReadDocument).Key("1").Always().Before(a))
 				again := commit("1", `{}`)
-				require.Equal(e.t, worker.Duplicate, judge(again, e.commit(again), `{}`), "the primary shows it")
+				require.Equal(e.t, worker.Duplicate, judge(again, e.commit(again), `{}`), "the primary returns it")
 				_, err := e.store.Find(e.ctx(), "", "1")
 				require.NoError(e.t, err)
 				e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(fault.Reply(400, 0)))
@@ -240,7 +250,11 @@ func TestCommit_SingleRejectionIsNotOutage(t *testing.T) {
 		})
 	}
 
-	for name, status := range map[string]int{"401 on its create": 401, "400 on its create": 400, "412 on its create": 412} {
+	for name, status := range map[string]int{
+		"401 on its create": 401,
+		"400 on its create": 400,
+		"412 on its create": 412,
+	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
 				e.faults.Add(fault.On(history.CreateDocument).Key("1").Always().Before(fault.Reply(status, 0)))
@@ -270,8 +284,12 @@ func TestConflict_ReadFailureIsOutage(t *testing.T) {
 		action fault.Action
 		fatal  bool
 	}{
-		"503": {fault.Reply(503, 0), false}, "throttled": {fault.Throttle(time.Minute), false}, "dropped": {fault.DropReply(), false},
-		"silent": {fault.Action{Kind: fault.Silence}, false}, "403": {fault.Reply(403, 0), true}, "404/1003": {fault.Reply(404, 1003), true},
+		"503":       {fault.Reply(503, 0), false},
+		"throttled": {fault.Throttle(time.Minute), false},
+		"dropped":   {fault.DropReply(), false},
+		"silent":    {fault.Action{Kind: fault.Silence}, false},
+		"403":       {fault.Reply(403, 0), true},
+		"404/1003":  {fault.Reply(404, 1003), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
@@ -290,7 +308,7 @@ func TestConflict_ReadFailureIsOutage(t *testing.T) {
 				e.faults.Clear()
 				e.faults.Add(fault.On(history.ReadDocument).Key("1~part.line-1").Always().Before(tt.action))
 				_, err = e.store.Find(e.ctx(), "", "1")
-				require.Error(e.t, err, "a part that cannot be read is not called missing")
+				require.Error(e.t, err, "an unreadable part is not missing")
 			})
 		})
 	}
@@ -299,37 +317,37 @@ func TestConflict_ReadFailureIsOutage(t *testing.T) {
 func TestParts_MissingRequires404(t *testing.T) {
 	cut := fault.Action{Kind: fault.Refuse, Status: 200, Body: `{"id":"1~part.line-1","request":{"att`}
 	other := fault.Action{Kind: fault.Refuse, Status: 200, Body: `{"id":"2"}`}
-	noAnswer, absent := fault.Reply(400, 0), batchReply(207, 404)
+	badRequest, absent := fault.Reply(400, 0), batchResponse(207, 404)
 	for name, tt := range map[string]struct {
 		action  fault.Action
 		times   int
-		primary fault.Action // what the primary answers, unless zero
+		primary fault.Action // the primary's response, if set
 		missing []string
 		fails   func(*testing.T, error)
 	}{
-		"a reply that is cut off once":                               {cut, 1, fault.Action{}, nil, nil},
-		"a reply that is always cut off, with no other way":          {cut, 1, noAnswer, nil, isUnread},
-		"another document, always, with no other way":                {other, 1, noAnswer, nil, isUnread},
-		"a replica that is behind once":                              {fault.Reply(404, 1002), 2, fault.Action{}, nil, nil}, // azcosmos asks twice by itself
-		"a replica that is always behind, with no other way":         {fault.Reply(404, 1002), 2, noAnswer, nil, isUnavailable},
-		"a status that says nothing, with no other way":              {fault.Reply(204, 0), 1, noAnswer, nil, isUnread},
-		"an absence that was not true":                               {fault.Reply(404, 0), 1, fault.Action{}, nil, nil},
-		"an absence that the primary confirms":                       {fault.Reply(404, 0), 1, absent, []string{"line-1"}, nil},
-		"an absence that is said twice, while the primary is silent": {fault.Reply(404, 0), 2, noAnswer, []string{"line-1"}, nil},
+		"truncated once":                {cut, 1, fault.Action{}, nil, nil},
+		"truncated, primary fails":      {cut, 1, badRequest, nil, isUnread},
+		"wrong document, primary fails": {other, 1, badRequest, nil, isUnread},
+		"replica lags once":             {fault.Reply(404, 1002), 2, fault.Action{}, nil, nil}, // the SDK retries
+		"replica lags, primary fails":   {fault.Reply(404, 1002), 2, badRequest, nil, isUnavailable},
+		"204, primary fails":            {fault.Reply(204, 0), 1, badRequest, nil, isUnread},
+		"false 404":                     {fault.Reply(404, 0), 1, fault.Action{}, nil, nil},
+		"confirmed 404":                 {fault.Reply(404, 0), 1, absent, []string{"line-1"}, nil},
+		"404, primary fails":            {fault.Reply(404, 0), 2, badRequest, []string{"line-1"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
 				e.commit(commit("1", `{}`, lines(2)...))
 				e.faults.Add(fault.On(history.ReadDocument).Key("1~part.line-1").Times(tt.times).Before(tt.action))
-				e.faults.Add(fault.On(history.ExecuteBatch).Before(batchReply(207, 404, 424))) // so that each is read by itself
-				struck := 1 + tt.times
+				e.faults.Add(fault.On(history.ExecuteBatch).Before(batchResponse(207, 404, 424))) // forces point reads
+				injected := 1 + tt.times
 				if tt.primary.Kind != fault.None {
 					e.faults.Add(fault.On(history.ExecuteBatch).Nth(2).Before(tt.primary))
-					struck++
+					injected++
 				}
 
 				r, err := e.store.Find(e.ctx(), "", "1")
-				require.Equal(e.t, struck, e.faults.Applied())
+				require.Equal(e.t, injected, e.faults.Applied())
 				if tt.fails != nil {
 					tt.fails(e.t, err)
 					return
@@ -342,9 +360,7 @@ func TestParts_MissingRequires404(t *testing.T) {
 	}
 }
 
-// TestParts_ReplicaLag lets the line be read where the batch has not arrived
-// yet, while the primary may not be asked: the session token of the order's read tells that replica
-// from one that knows.
+// Without access to the primary, the record's session token still exposes a lagging replica.
 func TestParts_ReplicaLag(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		e.commit(commit("1", `{}`, lines(1)...))

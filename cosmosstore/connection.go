@@ -15,32 +15,31 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// connection is a client that has read its account, and a container whose layout is known. Once it is
-// open it does not change, except for its synchronised fields.
+// A connection is an azcosmos client together with the container's layout. Once open, it is
+// immutable except for its synchronised fields.
 type connection struct {
 	client    *azcosmos.Client
 	container *azcosmos.ContainerClient
 	layout    layout
 	readAt    time.Time
-	// incompatible is the newest reason why the documents of a message do not fit the container.
+	// incompatible is the latest error of a commit that the container could not hold.
 	incompatible atomic.Pointer[worker.MisconfiguredError]
 	// checksDeniedUntil is the Unix time in nanoseconds until which commits omit read checks.
 	checksDeniedUntil atomic.Int64
 	// warned holds the findings that commits have logged.
 	warned sync.Map
 
-	// opened is closed once the session is open or err is set. Calls that need a session wait on
-	// it.
+	// opened is closed once the connection is open or err is set.
 	opened chan struct{}
 	err    error
-	cancel context.CancelFunc // ends the opening
+	cancel context.CancelFunc // aborts the connection attempt
 }
 
 const (
-	// connectTimeout bounds the reading of account and container.
+	// connectTimeout bounds the account and container metadata reads.
 	connectTimeout = 20 * time.Second
-	// containerMaxAge is how old the store's knowledge of its container may be, and renewPause how
-	// long it waits before it reads the container once more after that has failed.
+	// Container metadata is refreshed after containerMaxAge. A failed refresh is retried after
+	// refreshRetryDelay.
 	containerMaxAge   = 5 * time.Minute
 	refreshRetryDelay = time.Minute
 )
@@ -48,11 +47,11 @@ const (
 // errClosed is returned by a closed store.
 var errClosed = errors.New("cosmosstore: the store is closed")
 
-// connection returns the store's session, opening one if needed. An old session is refreshed in the
+// connection returns the current connection, opening one if needed. An old one is refreshed in the
 // background, to detect changes such as a new default TTL that would expire new documents.
 func (s *Store) connection(ctx context.Context) (*connection, error) {
 	if ctx.Err() != nil {
-		return nil, timeoutError(ctx, opReadContainer, "no time to begin")
+		return nil, timeoutError(ctx, opReadContainer, "context ended before the request was sent")
 	}
 
 	s.mu.Lock()
@@ -72,7 +71,7 @@ func (s *Store) connection(ctx context.Context) (*connection, error) {
 // needsRefresh reports whether the account and container metadata are due for a refresh.
 func (s *connection) needsRefresh() bool { return time.Since(s.readAt) > containerMaxAge }
 
-// reconnect returns a newly opened session. azcosmos ignores the caller's deadline while it reads the
+// reconnect returns a new connection. azcosmos ignores the caller's deadline while it reads the
 // account and caches a failure for five minutes, so each open uses a new client and a separate
 // goroutine that the caller need not wait for.
 func (s *Store) reconnect(ctx context.Context) (*connection, error) {
@@ -92,7 +91,7 @@ func (s *Store) reconnect(ctx context.Context) (*connection, error) {
 	}
 }
 
-// openLocked returns the session that is being opened, or begins to open one. The caller holds mu.
+// openLocked returns the connection attempt in flight, or starts one. The caller holds mu.
 func (s *Store) openLocked(ctx context.Context) *connection {
 	if s.opening != nil {
 		return s.opening
@@ -108,10 +107,13 @@ func (s *Store) openLocked(ctx context.Context) *connection {
 		defer s.mu.Unlock()
 		defer close(next.opened)
 
-		if s.opening = nil; s.closed {
+		s.opening = nil
+		if s.closed {
 			err = &worker.UnavailableError{Cause: errClosed}
 		}
-		if next.err = err; err == nil {
+
+		next.err = err
+		if err == nil {
 			s.replaceLocked(next)
 			return
 		}
@@ -121,7 +123,8 @@ func (s *Store) openLocked(ctx context.Context) *connection {
 			s.replaceLocked(nil)
 		}
 
-		s.nextRefresh = time.Now().Add(refreshRetryDelay) // any other failure changes nothing for a session that is in use
+		// After a transient failure, the current connection stays in use.
+		s.nextRefresh = time.Now().Add(refreshRetryDelay)
 	})
 
 	return next
@@ -133,7 +136,8 @@ func (s *connection) close() {
 	}
 }
 
-// replaceLocked makes another session the current one, or none. The caller holds mu.
+// replaceLocked closes the current connection and installs next, which may be nil. The caller holds
+// mu.
 func (s *Store) replaceLocked(next *connection) {
 	if old := s.current; old != nil {
 		old.close()
@@ -144,15 +148,15 @@ func (s *Store) replaceLocked(next *connection) {
 	s.current = next
 }
 
-// open makes a client and reads account and container. The first read of a client reads the account
-// before it.
+// open creates a client and reads the container. azcosmos reads the account implicitly.
 func (s *Store) open(ctx context.Context, conn *connection) (err error) {
-	if conn.client, err = s.newClient(); err == nil {
+	conn.client, err = s.newClient()
+	if err == nil {
 		conn.container, err = conn.client.NewContainer(s.opts.Database, s.opts.Container)
 	}
 	if err != nil {
 		return &worker.MisconfiguredError{
-			Fix:   "Correct the endpoint, the key or the names of database and container.",
+			Fix:   "Correct the endpoint, key, database name or container name.",
 			Cause: err,
 		}
 	}
@@ -161,7 +165,9 @@ func (s *Store) open(ctx context.Context, conn *connection) (err error) {
 	if err != nil {
 		return err
 	}
-	if conn.layout, err = layoutOf(p, s.opts); err != nil {
+
+	conn.layout, err = layoutOf(p, s.opts)
+	if err != nil {
 		return err
 	}
 
@@ -185,13 +191,15 @@ func (s *Store) readContainer(ctx context.Context, conn *connection) (azcosmos.C
 	if err := probeError(ctx, r); err != nil {
 		return azcosmos.ContainerProperties{}, err
 	}
+
 	// An empty body or an arbitrary object would parse as a permanently incompatible container.
 	if resp.ContainerProperties == nil || resp.ContainerProperties.ID != s.opts.Container {
 		return azcosmos.ContainerProperties{}, &worker.UnavailableError{Cause: &resultError{
 			result: r,
-			note:   "the reply does not describe the container, so something else may answer in the place of the account",
+			note:   "the response does not describe the container; check the endpoint and any proxy",
 		}}
 	}
+
 	return *resp.ContainerProperties, nil
 }
 
@@ -222,7 +230,7 @@ func (s *Store) newClient() (*azcosmos.Client, error) {
 	return azcosmos.NewClientWithKey(s.opts.Endpoint, key, o)
 }
 
-// disconnect drops a session, so the next call reads the account and container again.
+// disconnect drops conn, so the next call reads the account and container again.
 func (s *Store) disconnect(conn *connection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,19 +239,21 @@ func (s *Store) disconnect(conn *connection) {
 	}
 }
 
-// Close ends the reading of account and container that may be going on and releases connections.
-// Calls that are under way end by themselves; later ones fail. It always returns nil.
+// Close cancels any metadata read and releases idle connections. Calls in flight run to completion;
+// later ones fail. It always returns nil.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	s.closed = true
 	if s.opening != nil {
 		s.opening.cancel()
 	}
+
 	s.replaceLocked(nil)
 	s.mu.Unlock()
 	s.openers.Wait()
 	if s.http != nil {
 		s.http.CloseIdleConnections()
 	}
+
 	return nil
 }

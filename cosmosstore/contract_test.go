@@ -19,11 +19,11 @@ import (
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-func TestTheStoreKeepsTheContract(t *testing.T) {
+func TestContract_InProcess(t *testing.T) {
 	for name, s := range map[string]setup{
 		"the first document carries the inbox record": {},
-		"the inbox record is a document of its own":   withInboxRecords(0),
-		"replies are slow and reads lag": {
+		"separate inbox record":                       withInboxRecords(0),
+		"slow responses and replica lag": {
 			account: func(o *cosmosdb.Options) {
 				o.Faults.Add(fault.On("cosmosdb.*").Always().After(fault.Wait(time.Millisecond)))
 			},
@@ -43,21 +43,31 @@ func TestTheStoreKeepsTheContract(t *testing.T) {
 				a.(*cosmosdb.Account).DeleteDocument(database, container, id)
 			}
 
-			// With inbox records a key is remembered for as long as its inbox record, whatever the
-			// documents ask for: see TestInboxRecords.
+			// A separate inbox record outlives the documents' TTL, so the TTL rules do not apply.
 			ttl := s.options == nil
-			storetest.Run(t, open, storetest.Options{Bubble: true, TTL: ttl, Changes: !ttl, Transactions: !ttl, TTLDelay: time.Second, Remove: remove})
+			storetest.Run(
+				t,
+				open,
+				storetest.Options{
+					Bubble:       true,
+					TTL:          ttl,
+					Changes:      !ttl,
+					Transactions: !ttl,
+					TTLDelay:     time.Second,
+					Remove:       remove,
+				},
+			)
 		})
 	}
 }
 
-func TestTheStoreKeepsTheContractOverSockets(t *testing.T) {
-	for name, door := range doors {
+func TestContract_Sockets(t *testing.T) {
+	for name, serve := range protocols {
 		t.Run(name, func(t *testing.T) {
 			open := func(t *testing.T) worker.Store {
 				e := newEnv(t, setup{unopened: true})
 				e.options.Transport = nil
-				door(t, e.account, &e.options)
+				serve(t, e.account, &e.options)
 				e.open()
 				return e.store
 			}
@@ -66,8 +76,7 @@ func TestTheStoreKeepsTheContractOverSockets(t *testing.T) {
 	}
 }
 
-// The variables with which the contract runs against a real account, or one of Microsoft's
-// emulators.
+// These variables select a real account or one of Microsoft's emulators.
 const (
 	endpointVariable  = "COSMOSSTORE_TEST_ENDPOINT"
 	keyVariable       = "COSMOSSTORE_TEST_KEY"
@@ -75,10 +84,12 @@ const (
 	containerVariable = "COSMOSSTORE_TEST_CONTAINER"
 )
 
-func TestTheStoreKeepsTheContractOnARealAccount(t *testing.T) {
+func TestContract_RealAccount(t *testing.T) {
 	o := cosmosstore.Options{
-		Endpoint: os.Getenv(endpointVariable), Key: cosmosstore.Key(os.Getenv(keyVariable)),
-		Database: cmp.Or(os.Getenv(databaseVariable), database), Container: cmp.Or(os.Getenv(containerVariable), container),
+		Endpoint:  os.Getenv(endpointVariable),
+		Key:       cosmosstore.Key(os.Getenv(keyVariable)),
+		Database:  cmp.Or(os.Getenv(databaseVariable), database),
+		Container: cmp.Or(os.Getenv(containerVariable), container),
 	}
 	if o.Endpoint == "" || o.Key == "" {
 		t.Skipf("set %s and %s to run the contract against a real account", endpointVariable, keyVariable)
@@ -94,14 +105,17 @@ func TestTheStoreKeepsTheContractOnARealAccount(t *testing.T) {
 	storetest.Run(t, open, storetest.Options{})
 }
 
-// TestRandomFaultsLoseAndDoubleNothing sends messages through a store whose requests are lost,
-// delayed and refused by a seed, each until it is settled. Every message must end created once or
-// recognised, and its documents complete.
-func TestRandomFaultsLoseAndDoubleNothing(t *testing.T) {
+// Under seeded faults, every message must be stored exactly once and completely.
+func TestCommit_RandomFaults(t *testing.T) {
 	choices := []fault.Choice{
 		{Op: "cosmosdb.*", Phase: fault.Before, Probability: 0.05, Action: fault.DropReply()},
 		{Op: "cosmosdb.*", Phase: fault.After, Probability: 0.1, Action: fault.DropReply()},
-		{Op: "cosmosdb.*", Phase: fault.After, Probability: 0.05, Action: fault.Action{Kind: fault.Drop, Condition: cosmosdb.StreamReset}},
+		{
+			Op:          "cosmosdb.*",
+			Phase:       fault.After,
+			Probability: 0.05,
+			Action:      fault.Action{Kind: fault.Drop, Condition: cosmosdb.StreamReset},
+		},
 		{Op: "cosmosdb.*", Phase: fault.Before, Probability: 0.05, Action: fault.Reply(503, 0)},
 		{Op: "cosmosdb.*", Phase: fault.After, Probability: 0.05, Action: fault.Reply(408, 0)},
 		{Op: "cosmosdb.*", Phase: fault.Before, Probability: 0.05, Action: fault.Throttle(20 * time.Millisecond)},
@@ -112,7 +126,8 @@ func TestRandomFaultsLoseAndDoubleNothing(t *testing.T) {
 
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			inBubble(t, setup{unopened: true, account: func(o *cosmosdb.Options) { o.Faults = fault.Seed(seed, choices...) }}, func(e *env) {
+			s := setup{unopened: true, account: func(o *cosmosdb.Options) { o.Faults = fault.Seed(seed, choices...) }}
+			inBubble(t, s, func(e *env) {
 				e.open()
 				done := make(chan error)
 				const copies, keys = 3, 10
@@ -122,13 +137,14 @@ func TestRandomFaultsLoseAndDoubleNothing(t *testing.T) {
 				for range copies * keys {
 					require.NoError(e.t, <-done)
 				}
-				require.Equal(e.t, keys+keys/2*2, e.account.Count(database, container), "each order once, half of them with two lines")
+				require.Equal(e.t, keys+keys/2*2, e.account.Count(database, container),
+					"each order once, half of them with two lines")
 			})
 		})
 	}
 }
 
-// settle delivers one copy of a message until the store knows it as committed.
+// settle redelivers one copy of a message until it is committed.
 func (e *env) settle(key, delivery int) error {
 	body := fmt.Sprintf(`{"n":%d}`, key)
 	var parts []worker.Document
@@ -145,7 +161,7 @@ func (e *env) settle(key, delivery int) error {
 			}
 			return nil
 		}
-		if !passing(err) {
+		if !isRetryable(err) {
 			return err
 		}
 
@@ -159,8 +175,8 @@ func (e *env) settle(key, delivery int) error {
 	return fmt.Errorf("delivery %d of m-%d was never committed", delivery, key)
 }
 
-// passing reports whether an error may pass with another delivery.
-func passing(err error) bool {
+// isRetryable reports whether a redelivery may succeed.
+func isRetryable(err error) bool {
 	if _, ok := errors.AsType[*worker.UnavailableError](err); ok {
 		return true
 	}

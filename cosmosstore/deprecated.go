@@ -24,6 +24,7 @@ func ParseConnectionString(s string) (endpoint string, key Key, err error) {
 	if endpoint == "" || key == "" {
 		return "", "", errors.New("cosmosstore: a connection string needs AccountEndpoint and AccountKey")
 	}
+
 	return endpoint, key, nil
 }
 

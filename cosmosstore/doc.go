@@ -2,12 +2,14 @@
 // unmodified azcosmos SDK.
 //
 //	store, err := cosmosstore.Open(ctx, cosmosstore.Options{
-//		Endpoint: "https://shop.documents.azure.com", Credential: credential, // of package azidentity
-//		Database: "shop", Container: "orders", // partition key path /pk
-//		Types: []string{"order", "line"},
+//		Endpoint:   "https://shop.documents.azure.com",
+//		Credential: credential, // from package azidentity
+//		Database:   "shop",
+//		Container:  "orders", // partitioned on /pk
+//		Types:      []string{"order", "line"},
 //	})
 //	if err != nil {
-//		return err // wrong options, or a container that does not fit: no waiting helps
+//		return err // invalid options or an incompatible container; retrying will not help
 //	}
 //	defer store.Close()
 //	w, err := worker.New(worker.Config{Program: "shop"}, broker, store, handler)
@@ -38,12 +40,14 @@
 //
 //	{ "id": "1042", "pk": "1042", "type": "order", "order": { ...content... },
 //	  "exactNumbers": { "/amount": "12345678901234567890" },
-//	  "request": { "version": 1, "key": "1042", "messageId": "1042", "program": "shop", "programVersion": "1.4.0", "hash": "...",
-//	               "parameters": {...}, "attempt": "...", "sequenceNumber": 7, "enqueuedAt": "...", "committedAt": "...",
-//	               "parts": ["line-1"] } }
+//	  "request": { "version": 1, "key": "1042", "messageId": "1042", "program": "shop",
+//	               "programVersion": "1.4.0", "hash": "...", "parameters": {...},
+//	               "attempt": "...", "sequenceNumber": 7, "enqueuedAt": "...",
+//	               "committedAt": "...", "parts": ["line-1"] } }
 //
 //	{ "id": "1042~part.line-1", "pk": "1042", "type": "line", "line": { ...content... },
-//	  "request": { "version": 1, "key": "1042", "messageId": "1042", "attempt": "...", "part": "line-1", "document": "1042", ... } }
+//	  "request": { "version": 1, "key": "1042", "messageId": "1042", "attempt": "...",
+//	               "part": "line-1", "document": "1042", ... } }
 //
 // The first document's request member is the inbox record, and other writers must preserve it.
 // exactNumbers holds, as strings, the numbers that Cosmos DB would round, including in foreign

@@ -10,70 +10,69 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Which fault is covered by which test:
+// Index of tests by fault:
 //
-//   - Statuses, substatuses and failures of the transport, on every operation:
-//     TestClassifyEveryStatusOnEveryOperation, TestClassifyEveryFailureOfTheTransport,
-//     TestEveryStatusThatStopsTheStoreBlamesNoMessage.
-//   - A write whose answer is lost, over HTTP/1, HTTP/2 and in process:
-//     TestLostResponse_RecognisesOwnWrite, TestOverSocketsALostAnswerIsRecognisedAsOwn,
+//   - Status codes and transport errors:
+//     TestClassify_Statuses, TestClassify_TransportErrors,
+//     TestCommit_ErrorByStatus.
+//   - Lost write responses:
+//     TestLostResponse_RecognisesOwnWrite, TestSockets_LostResponse,
 //     TestLostResponse_ReportsAmbiguity, TestLostResponse_RetriesOnce.
 //   - Conflicts: TestConflict_ReturnsRecord,
-//     TestCommit_ConcurrentCopies, TestWhateverIsStoredIsReadAndNeverTakenForEqual.
+//     TestCommit_ConcurrentCopies, TestRecord_DamagedNeverMatches.
 //   - A conflict without a document: TestConflict_UnreadableIsRetried,
 //     TestConflict_UniqueKey,
 //     TestConflict_RecreatesExpiredDocument,
 //     TestConflict_ReplicaLag.
-//   - Reads that show nothing, of a region far behind or of a proxy that answers in place of the
-//     account, while writes go on: TestPrimary_FindsDuplicate,
+//   - Replica lag and intercepted reads: TestPrimary_FindsDuplicate,
 //     TestPrimary_UnreadableIsStoreFailure,
 //     TestPrimary_FailureIsOutage,
 //     TestPrimary_RecognisesOwnWrite,
 //     TestRead_DropsRejectedSessionToken,
-//     TestHeadersWithoutSenseChangeNoJudgement, TestParts_MissingRequires404,
+//     TestResponse_InvalidHeaders, TestParts_MissingRequires404,
 //     TestParts_BlockOnlyWithoutRecord,
 //     TestFind_ReplicaLag,
 //     TestReady_RejectsPhantomDocument.
-//   - Batches of any shape, and emulators that do not keep them atomic:
-//     TestJudgeBatch_UsesOperationStatus, FuzzJudgeBatch,
+//   - Malformed and non-atomic batches:
+//     TestClassifyBatch_UsesOperationStatus, FuzzClassifyBatch,
 //     TestBatch_UnexpectedResponses, TestBatch_PartialWriteIsNotDuplicate,
-//     TestALineIsSaidToBlockOnlyWhenItDoes, TestAnOrderThatLostALineIsNoDuplicate,
-//     TestAListOfPartsThatNobodyCommittedIsNotReadToItsEnd.
+//     TestParts_Blocking, TestParts_MissingIsNotDuplicate,
+//     TestParts_LookupIsBounded.
 //   - Limits: TestBatch_RejectsBeyondLimits,
 //     TestBatch_StricterServiceLimit.
-//   - Throttling, contention, splits: TestAHintOfTheStoreIsPassedOnAndNotSleptThrough,
-//     TestAContendedCreateIsRepeatedShortly, TestAWriteThroughAPartitionSplitSucceeds,
+//   - Throttling, contention, splits: TestCommit_ReturnsRetryAfter,
+//     TestCommit_RetriesContention, TestCommit_SurvivesPartitionSplit,
 //     TestBatch_RetriesContentionAndThrottling.
-//   - Writes that are refused while reads are answered:
-//     TestAStoreThatAnswersReadsAndRefusesWritesBlamesNoMessage,
-//     TestAWriteThatIsRefusedWhileProbesAreAnsweredIsLeftToTheEngine.
-//   - One message that is refused while others are not, and the reverse:
+//   - Writes fail while reads succeed:
+//     TestCommit_AllWritesRejected,
+//     TestCommit_RejectedWhileProbesPass.
+//   - Message-specific and store-wide rejections:
 //     TestCommit_SingleRejectionIsNotOutage,
-//     TestCommit_BadCredentialIsStoreFailure, TestRightsThatAreMissingAndArrive.
-//   - The account read: TestAFailedFirstAccountReadPoisonsNothing,
-//     TestAnAccountReadThatHangsHoldsNoCallLongerThanItsTime,
-//     TestAnAccountReadThatHangsLaterDelaysNothing, TestAReplyThatIsNotTheContainerSaysNothingOfIt,
-//     TestMultiRegionWritesThatAreSwitchedOnLaterStopTheWrites,
-//     TestNoTryOfAWriteInFlightGoesToAnAccountWithSeveralWriteRegions.
-//   - A stored record of a newer version: TestARecordOfAnUnknownFormatIsUnreadable.
-//   - A record that cannot be read beside a document that can:
-//     TestAnInboxRecordThatCannotBeReadIsDecidedByItsDocument.
+//     TestCommit_BadCredentialIsStoreFailure, TestCommit_RecoversAfterRoleAssignment.
+//   - The account read: TestConnect_FailureIsNotCached,
+//     TestConnect_HonoursDeadline,
+//     TestRefresh_SlowAccountRead, TestConnect_UnexpectedMetadata,
+//     TestMultiRegion_StopsWrites,
+//     TestMultiRegion_StopsRetries.
+//   - A stored record of a newer version: TestRecord_UnknownFormat.
+//   - An unreadable inbox record:
+//     TestInboxRecord_UnreadableFallsBack.
 //   - Containers that cannot hold a message:
-//     TestAContainerThatCannotHoldTheTypesIsRefusedAtTheStart,
-//     TestAMessageThatDoesNotFitTheContainerHoldsTheStore,
-//     TestAContainerThatIsReplacedByOneThatFitsNoMessageHoldsTheStore.
-//   - Odd keys, rounded numbers, members that a sender chose:
-//     TestEveryOddKeyIsStoredAndReadBackOnItsConflict,
-//     TestNumbersThatADoubleWouldRoundComeBackAsTheyWereSent, TestASenderCanOverrideNothing.
-//   - Retention: TestAContainerThatDoesNotFitIsRefused, TestACheckSaysWhatIsWrongAndWhatToDo,
-//     TestInboxRecordsThatAreForgottenTooEarlyAreToldOfAtTheStart,
-//     TestAFirstDocumentThatExpiresBeforeItsMessageCanNoLongerComeBackIsToldOfOnce,
-//     TestAnInboxRecordThatHasExpiredLetsNothingBeAppliedTwice; and a container that is changed
-//     while the store is busy: TestAContainerThatIsChangedUnderABusyStoreStopsTheWrites,
-//     TestReadingTheContainerAgainDelaysAndFailsNoWrite.
-//   - All at once, by seeds: TestRandomFaultsLoseAndDoubleNothing; and the contract of every store:
-//     TestTheStoreKeepsTheContract.
-func TestEveryTestOfTheListExists(t *testing.T) {
+//     TestOpen_ChecksTypes,
+//     TestIncompatible_CommitStopsStore,
+//     TestIncompatible_RecreatedContainer.
+//   - Unusual keys, rounded numbers and reserved members:
+//     TestDocument_UnusualKeys,
+//     TestDocument_KeepsExactNumbers, TestDocument_SenderCannotOverrideMetadata.
+//   - Retention: TestOpen_RejectsIncompatibleContainer, TestCheck_ReportsCauseAndFix,
+//     TestRetention_WarnsAtOpen,
+//     TestRetention_WarnsOfDocumentTTL,
+//     TestInboxRecord_ExpiredFallsBack; and a container that is changed
+//     while the store is busy: TestRefresh_DetectsIncompatibility,
+//     TestRefresh_DoesNotBlockWrites.
+//   - Seeded faults: TestCommit_RandomFaults; and the contract of every store:
+//     TestContract_InProcess.
+func TestFaultIndex_TestsExist(t *testing.T) {
 	list, err := os.ReadFile("doc_test.go")
 	require.NoError(t, err)
 	files, err := filepath.Glob("*_test.go")

@@ -22,7 +22,8 @@ type document map[string]json.RawMessage
 func (l layout) document(partition, id string, d worker.Document) document {
 	members := document{}
 	l.placePartition(members, partition)
-	members[storable.MemberID], members[storable.MemberType] = encoded(id), encoded(d.Type)
+	members[storable.MemberID] = encoded(id)
+	members[storable.MemberType] = encoded(d.Type)
 	for _, path := range l.placeholders {
 		place(members, path, id)
 	}
@@ -36,6 +37,7 @@ func (l layout) document(partition, id string, d worker.Document) document {
 	if d.TTL != 0 {
 		members[storable.MemberTTL] = encoded(int64(d.TTL / time.Second))
 	}
+
 	return members
 }
 
@@ -46,16 +48,18 @@ func place(members document, path []string, value any) bool {
 		members[path[0]] = encoded(value)
 		return !exists || valueOf[any](old) == value
 	}
+
 	inner := valueOf[document](old)
 	if inner == nil {
 		inner = document{}
 	}
+
 	fits := (!exists || old[0] == '{') && place(inner, path[1:], value)
 	members[path[0]] = inner.encode()
 	return fits
 }
 
-// exactTexts are the texts of numbers by their JSON pointers.
+// exactTexts maps JSON pointers to the original text of numbers.
 func exactTexts(exact []fingerprint.Exact) map[string]string {
 	texts := make(map[string]string, len(exact))
 	for _, e := range exact {
@@ -64,13 +68,13 @@ func exactTexts(exact []fingerprint.Exact) map[string]string {
 	return texts
 }
 
-// encoded is JSON for a value of this package, none of which can fail.
+// encoded returns v as JSON. Callers pass only values that cannot fail to marshal.
 func encoded(v any) []byte {
 	text, _ := json.Marshal(v)
 	return text
 }
 
-// timeText is a time in UTC, or "" when it is not known or such that JSON has no form for it.
+// timeText formats t as RFC 3339 in UTC. It returns "" if t is zero or out of range.
 func timeText(t time.Time) string {
 	text, err := t.UTC().MarshalText()
 	if t.IsZero() || err != nil {
@@ -79,8 +83,7 @@ func timeText(t time.Time) string {
 	return string(text)
 }
 
-// encode writes the members in the order of their names. Nothing in them is escaped for HTML, which
-// would lengthen it.
+// encode returns the document with sorted members. HTML escaping is off, to save space.
 func (d document) encode() []byte {
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)
@@ -118,9 +121,8 @@ func (d document) own() document {
 	return own
 }
 
-// exactTexts are the texts of numbers by the pointers at which [document.content] and
-// [document.state] look for them: those of the content of a message's document begin at the
-// content.
+// exactTexts keys numbers by the pointers that [document.content] and [document.state] expect.
+// Pointers into a created document's content are relative to that content.
 func (d document) exactTexts(exact []fingerprint.Exact) map[string]string {
 	content := "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(stringOf(d[storable.MemberType])) + "/"
 	texts := map[string]string{}

@@ -17,10 +17,11 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-func TestTheShapeOfTheDocuments(t *testing.T) {
+func TestDocument_Format(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		c := commit("PO/1", `{"amount":40}`, lines(1)...)
-		c.Attempt, c.SequenceNumber = "nonce-1", 7
+		c.Attempt = "attempt-1"
+		c.SequenceNumber = 7
 		e.commit(c)
 
 		order := e.document("PO~2F1")
@@ -31,9 +32,16 @@ func TestTheShapeOfTheDocuments(t *testing.T) {
 		require.NotContains(e.t, order, "ttl")
 		require.NotContains(e.t, order, "exactNumbers")
 		require.Equal(e.t, map[string]any{
-			"version": 1.0, "key": "PO/1", "messageId": "PO/1", "hash": c.Fingerprint.Hash, "attempt": "nonce-1", "sequenceNumber": float64(c.SequenceNumber),
-			"parameters": map[string]any{"v": 1.0, "alg": "sha256", "form": "json"},
-			"enqueuedAt": "2026-03-01T12:00:00Z", "committedAt": time.Now().UTC().Format(time.RFC3339), "parts": []any{"line-1"},
+			"version":        1.0,
+			"key":            "PO/1",
+			"messageId":      "PO/1",
+			"hash":           c.Fingerprint.Hash,
+			"attempt":        "attempt-1",
+			"sequenceNumber": float64(c.SequenceNumber),
+			"parameters":     map[string]any{"v": 1.0, "alg": "sha256", "form": "json"},
+			"enqueuedAt":     "2026-03-01T12:00:00Z",
+			"committedAt":    time.Now().UTC().Format(time.RFC3339),
+			"parts":          []any{"line-1"},
 		}, order["request"])
 
 		line := e.document("PO~2F1~part.line-1")
@@ -41,14 +49,20 @@ func TestTheShapeOfTheDocuments(t *testing.T) {
 		require.Equal(e.t, "line", line["type"])
 		require.Equal(e.t, map[string]any{"sku": 1.0}, line["line"])
 		require.Equal(e.t, map[string]any{
-			"version": 1.0, "key": "PO/1", "messageId": "PO/1", "attempt": "nonce-1", "part": "line-1", "document": "PO~2F1",
+			"version":     1.0,
+			"key":         "PO/1",
+			"messageId":   "PO/1",
+			"attempt":     "attempt-1",
+			"part":        "line-1",
+			"document":    "PO~2F1",
 			"committedAt": time.Now().UTC().Format(time.RFC3339),
 		}, line["request"])
 	})
 }
 
-func TestASenderCanOverrideNothing(t *testing.T) {
-	const body = `{"id":"evil","pk":"evil","ttl":1,"type":"evil","_etag":"evil","_ts":1,"request":{"hash":"evil"},"exactNumbers":{"/x":"1"},"hash":"evil"}`
+func TestDocument_SenderCannotOverrideMetadata(t *testing.T) {
+	const body = `{"id":"evil","pk":"evil","ttl":1,"type":"evil","_etag":"evil","_ts":1,` +
+		`"request":{"hash":"evil"},"exactNumbers":{"/x":"1"},"hash":"evil"}`
 	inBubble(t, setup{}, func(e *env) {
 		c := commit("1", body)
 		e.commit(c)
@@ -66,27 +80,28 @@ func TestASenderCanOverrideNothing(t *testing.T) {
 	})
 }
 
-func TestTypesAndNamesThatCannotBe(t *testing.T) {
+func TestDocument_InvalidTypesAndNames(t *testing.T) {
 	order := func(kind string) worker.Document { return worker.Document{Type: kind, Content: []byte(`{}`)} }
 	named := func(name string) worker.Document {
 		return worker.Document{Name: name, Type: "line", Content: []byte(`{}`)}
 	}
+
 	tests := map[string][]worker.Document{
-		"no document":                {},
-		"no type":                    {order("")},
-		"the type id":                {order("id")},
-		"the type request":           {order("request")},
-		"the type ttl":               {order("ttl")},
-		"the type type":              {order("type")},
-		"the type exactNumbers":      {order("exactNumbers")},
-		"a type of the service":      {order("_etag")},
-		"a very long type":           {order(strings.Repeat("x", 129))},
-		"a named first document":     {named("line-1")},
-		"an unnamed second one":      {order("order"), order("order")},
-		"two documents of a name":    {order("order"), named("a"), named("a")},
-		"a name cut in a letter":     {order("order"), named("line-\xc3")},
-		"a type cut in a letter":     {order("order\xc3")},
-		"a reserved type further on": {order("order"), {Name: "a", Type: "id", Content: []byte(`{}`)}},
+		"no document":               {},
+		"no type":                   {order("")},
+		"the type id":               {order("id")},
+		"the type request":          {order("request")},
+		"the type ttl":              {order("ttl")},
+		"the type type":             {order("type")},
+		"the type exactNumbers":     {order("exactNumbers")},
+		"a system property as type": {order("_etag")},
+		"a very long type":          {order(strings.Repeat("x", 129))},
+		"a named first document":    {named("line-1")},
+		"an unnamed second one":     {order("order"), order("order")},
+		"duplicate name":            {order("order"), named("a"), named("a")},
+		"invalid UTF-8 in name":     {order("order"), named("line-\xc3")},
+		"invalid UTF-8 in type":     {order("order\xc3")},
+		"reserved type in a part":   {order("order"), {Name: "a", Type: "id", Content: []byte(`{}`)}},
 	}
 
 	for name, docs := range tests {
@@ -112,14 +127,17 @@ func TestTypesAndNamesThatCannotBe(t *testing.T) {
 			u := requireAs[*worker.UnstorableError](e.t, err)
 			require.Equal(e.t, reason.InvalidEffects, u.Reason)
 			require.Contains(e.t, u.Detail, "/pk")
-			require.NoError(e.t, e.store.Ready(e.ctx()), "one message with an odd type stops no other")
+			require.NoError(e.t, e.store.Ready(e.ctx()), "one invalid type must not stop the store")
 		})
 	})
 }
 
-func TestDocumentIDsThatAddressSomethingElseAreRefused(t *testing.T) {
+func TestDocument_InvalidIDs(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
-		for _, id := range []string{"", ".", "..", "a/b", `a\b`, "a#b", "a?b", "a%20b", "a ", "a\x00", "\xff", `a"b`, strings.Repeat("x", 256)} {
+		for _, id := range []string{
+			"", ".", "..", "a/b", `a\b`, "a#b", "a?b", "a%20b", "a ", "a\x00", "\xff", `a"b`,
+			strings.Repeat("x", 256),
+		} {
 			c := commit("1", `{}`)
 			c.DocumentID = id
 			_, err := e.store.Commit(e.ctx(), c)
@@ -131,11 +149,36 @@ func TestDocumentIDsThatAddressSomethingElseAreRefused(t *testing.T) {
 	})
 }
 
-func TestEveryOddKeyIsStoredAndReadBackOnItsConflict(t *testing.T) {
+func TestDocument_UnusualKeys(t *testing.T) {
 	keys := []string{
-		"PO/2024/0017", "order#1?x=2", "order", "order#1", "12345", "12345 ", " 12345", "12345\t", "12345\r\n", "12345\u00a0", "user@example.test",
-		"Ard Accès", "a`b", "請求-1", "😀", "\u00e9", "e\u0301", ".", "..", "a%20b", `a"b`, `a\b`, "~part.line-1", "1~part.line-1",
-		strings.Repeat("A", 128), strings.Repeat("/", 128), strings.Repeat("\u8acb", 128), strings.Repeat("A", 127) + "B",
+		"PO/2024/0017",
+		"order#1?x=2",
+		"order",
+		"order#1",
+		"12345",
+		"12345 ",
+		" 12345",
+		"12345\t",
+		"12345\r\n",
+		"12345\u00a0",
+		"user@example.test",
+		"Ard Accès",
+		"a`b",
+		"請求-1",
+		"😀",
+		"\u00e9",
+		"e\u0301",
+		".",
+		"..",
+		"a%20b",
+		`a"b`,
+		`a\b`,
+		"~part.line-1",
+		"1~part.line-1",
+		strings.Repeat("A", 128),
+		strings.Repeat("/", 128),
+		strings.Repeat("\u8acb", 128),
+		strings.Repeat("A", 127) + "B",
 	}
 
 	inBubble(t, setup{}, func(e *env) {
@@ -159,13 +202,16 @@ func TestEveryOddKeyIsStoredAndReadBackOnItsConflict(t *testing.T) {
 	})
 }
 
-func TestNumbersThatADoubleWouldRoundComeBackAsTheyWereSent(t *testing.T) {
-	const body = `{"big":12345678901234567890,"lines":[{"price":0.1000000000000000055511151231257827},{"price":0.1}],"a/b":9007199254740993,"n":40}`
+func TestDocument_KeepsExactNumbers(t *testing.T) {
+	const body = `{"big":12345678901234567890,"lines":[{"price":0.1000000000000000055511151231257827},{"price":0.1}],` +
+		`"a/b":9007199254740993,"n":40}`
 	inBubble(t, setup{}, func(e *env) {
 		e.commit(commit("1", body))
 		d := e.document("1")
 		require.Equal(e.t, map[string]any{
-			"/big": "12345678901234567890", "/lines/0/price": "0.1000000000000000055511151231257827", "/a~1b": "9007199254740993",
+			"/big":           "12345678901234567890",
+			"/lines/0/price": "0.1000000000000000055511151231257827",
+			"/a~1b":          "9007199254740993",
 		}, d["exactNumbers"])
 		raw, _ := e.account.Document(database, container, "1")
 		require.NotContains(e.t, raw.Body, `"big":12345678901234567890`, "the store itself has rounded it")
@@ -179,7 +225,7 @@ func TestNumbersThatADoubleWouldRoundComeBackAsTheyWereSent(t *testing.T) {
 	})
 }
 
-func TestALargeSequenceNumberIsNotRounded(t *testing.T) {
+func TestRecord_LargeSequenceNumber(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		for i, n := range []int64{1<<53 + 1, -(1<<53 + 1), 36028797018963969, 1 << 53, 0} {
 			c := commit(fmt.Sprintf("k%d", i), `{}`)
@@ -192,7 +238,7 @@ func TestALargeSequenceNumberIsNotRounded(t *testing.T) {
 	})
 }
 
-func TestATimeToLiveIsWrittenWhereItIsAskedFor(t *testing.T) {
+func TestDocument_TTL(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		c := commit("1", `{}`, worker.Document{Name: "note", Type: "note", Content: []byte(`{}`), TTL: time.Minute})
 		e.commit(c)
@@ -203,10 +249,10 @@ func TestATimeToLiveIsWrittenWhereItIsAskedFor(t *testing.T) {
 		r, err := e.store.Find(e.ctx(), "", "1")
 		require.NoError(e.t, err)
 		require.Equal(e.t, []string{"note"}, r.Parts)
-		require.Empty(e.t, r.MissingParts, "the part did, as it was meant to")
+		require.Empty(e.t, r.MissingParts, "an expired part is not missing")
 	})
 
-	t.Run("and a document that is gone before is missed", func(t *testing.T) {
+	t.Run("part deleted before expiry", func(t *testing.T) {
 		inBubble(t, setup{}, func(e *env) {
 			note := worker.Document{Name: "note", Type: "note", Content: []byte(`{}`), TTL: 10 * time.Hour}
 			e.commit(commit("1", `{}`, append(lines(1), note)...))
@@ -218,7 +264,7 @@ func TestATimeToLiveIsWrittenWhereItIsAskedFor(t *testing.T) {
 		})
 	})
 
-	t.Run("where the container would ignore it", func(t *testing.T) {
+	t.Run("TTL off on the container", func(t *testing.T) {
 		inBubble(t, setup{container: func(s *cosmosdb.ContainerSpec) { s.DefaultTTL = 0 }}, func(e *env) {
 			c := commit("1", `{}`)
 			c.Documents[0].TTL = time.Minute
@@ -229,33 +275,58 @@ func TestATimeToLiveIsWrittenWhereItIsAskedFor(t *testing.T) {
 	})
 }
 
-func TestWhateverIsStoredIsReadAndNeverTakenForEqual(t *testing.T) {
+func TestRecord_DamagedNeverMatches(t *testing.T) {
 	const body = `{"amount":40}`
 	request := func(members string) string {
 		return `{"id":"x-1","pk":"x-1","type":"order","order":{"amount":40},"request":{"version":1,` + members + `}}`
 	}
+
 	own := commit("x-1", body)
 	hash, rec := fmt.Sprintf(`"hash":%q`, own.Fingerprint.Hash), `"parameters":{"v":1,"alg":"sha256","form":"json"}`
 	tests := []struct {
 		name, stored string
 		want         worker.Judgement
 	}{
-		{"a document of somebody else", `{"id":"x-1","pk":"x-1"}`, worker.HashMissing},
-		{"an order that lost its request", `{"id":"x-1","pk":"x-1","type":"order","order":{"amount":40}}`, worker.HashMissing},
+		{"a foreign document", `{"id":"x-1","pk":"x-1"}`, worker.HashMissing},
+		{
+			"an order that lost its request",
+			`{"id":"x-1","pk":"x-1","type":"order","order":{"amount":40}}`,
+			worker.HashMissing,
+		},
 		{"a request that lost its hash", request(`"key":"x-1",` + rec), worker.HashMissing},
 		{"a request that lost its parameters", request(`"key":"x-1",` + hash), worker.HashMissing},
 		{"a request that lost its key", request(hash + `,` + rec), worker.HashMissing},
-		{"parameters of a newer version", request(`"key":"x-1",` + hash + `,"parameters":{"v":99,"alg":"blake3","form":"json"}`), worker.HashMissing},
+		{
+			"parameters of a newer version",
+			request(`"key":"x-1",` + hash + `,"parameters":{"v":99,"alg":"blake3","form":"json"}`),
+			worker.HashMissing,
+		},
 		{"a hash that is a number", request(`"key":"x-1","hash":1,` + rec), worker.HashMissing},
 		{"a hash that is null", request(`"key":"x-1","hash":null,` + rec), worker.HashMissing},
-		{"a request that is a text", `{"id":"x-1","pk":"x-1","type":"order","request":"x"}`, worker.HashMissing},
+		{"a request that is a string", `{"id":"x-1","pk":"x-1","type":"order","request":"x"}`, worker.HashMissing},
 		{"another key under the id", request(`"key":"x-2",` + hash + `,` + rec), worker.OtherKey},
-		{"a hash that is cut off", request(`"key":"x-1","hash":"` + own.Fingerprint.Hash[:63] + `",` + rec), worker.HashMissing},
-		{"a hash in capitals", request(`"key":"x-1","hash":"` + strings.ToUpper(own.Fingerprint.Hash) + `",` + rec), worker.HashMissing},
-		{"a hash with a label", request(`"key":"x-1","hash":"sha256:` + own.Fingerprint.Hash + `",` + rec), worker.HashMissing},
+		{
+			"a truncated hash",
+			request(`"key":"x-1","hash":"` + own.Fingerprint.Hash[:63] + `",` + rec),
+			worker.HashMissing,
+		},
+		{
+			"an upper-case hash",
+			request(`"key":"x-1","hash":"` + strings.ToUpper(own.Fingerprint.Hash) + `",` + rec),
+			worker.HashMissing,
+		},
+		{
+			"a prefixed hash",
+			request(`"key":"x-1","hash":"sha256:` + own.Fingerprint.Hash + `",` + rec),
+			worker.HashMissing,
+		},
 		{"another hash", request(`"key":"x-1","hash":"` + strings.Repeat("0", 64) + `",` + rec), worker.Conflict},
 		{"an equal hash", request(`"key":"x-1",` + hash + `,` + rec), worker.Duplicate},
-		{"an equal hash and odd members", request(`"key":"x-1","parts":"x","attempt":7,"sequenceNumber":{},"enqueuedAt":1,` + hash + `,` + rec), worker.Duplicate},
+		{
+			"an equal hash and odd members",
+			request(`"key":"x-1","parts":"x","attempt":7,"sequenceNumber":{},"enqueuedAt":1,` + hash + `,` + rec),
+			worker.Duplicate,
+		},
 	}
 
 	for _, tt := range tests {
@@ -272,9 +343,12 @@ func TestWhateverIsStoredIsReadAndNeverTakenForEqual(t *testing.T) {
 	}
 }
 
-func TestARecordThatDoesNotSayWhenItWasCommittedWasSoWhenItWasWritten(t *testing.T) {
+func TestRecord_CommittedAtDefaultsToTimestamp(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
-		require.NoError(e.t, e.account.Seed(database, container, `{"id":"1","pk":"1","type":"order","request":{"version":1,"key":"1"}}`))
+		require.NoError(
+			e.t,
+			e.account.Seed(database, container, `{"id":"1","pk":"1","type":"order","request":{"version":1,"key":"1"}}`),
+		)
 		written := time.Now()
 		time.Sleep(time.Hour)
 		r, err := e.store.Find(e.ctx(), "", "1")
@@ -283,20 +357,21 @@ func TestARecordThatDoesNotSayWhenItWasCommittedWasSoWhenItWasWritten(t *testing
 	})
 }
 
-func TestAConsumerHasDocumentsOfItsOwn(t *testing.T) {
+func TestDocument_SeparatePerConsumer(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		a, b := commit("1", `{}`), commit("1", `{"other":1}`)
 		b.Key.Consumer = "billing"
 		b.DocumentID = b.Key.DocumentID()
 		require.True(e.t, e.commit(a).Created)
 		require.True(e.t, e.commit(b).Created)
-		r, err := e.store.Find(e.ctx(), "", identity.Key{Consumer: "billing", Kind: identity.String, Value: "1"}.DocumentID())
+		r, err := e.store.Find(e.ctx(), "",
+			identity.Key{Consumer: "billing", Kind: identity.String, Value: "1"}.DocumentID())
 		require.NoError(e.t, err)
 		require.Equal(e.t, "1 for billing", r.Key)
 	})
 }
 
-func TestFind(t *testing.T) {
+func TestFind_ReturnsRecord(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		_, err := e.store.Find(e.ctx(), "", "1")
 		require.ErrorIs(e.t, err, worker.ErrNotFound)
@@ -316,7 +391,11 @@ func TestFind(t *testing.T) {
 		require.WithinDuration(e.t, time.Now(), r.CommittedAt, 0)
 		require.Len(e.t, r.Parts, 12)
 		require.Empty(e.t, r.MissingParts)
-		require.Equal(e.t, worker.Duplicate, worker.JudgeRecord(commit("1", `{"amount":40}`), r, rehash(`{"amount":40}`)))
+		require.Equal(
+			e.t,
+			worker.Duplicate,
+			worker.JudgeRecord(commit("1", `{"amount":40}`), r, rehash(`{"amount":40}`)),
+		)
 
 		e.account.DeleteDocument(database, container, "1~part.line-3")
 		e.account.DeleteDocument(database, container, "1~part.line-11")
@@ -326,7 +405,7 @@ func TestFind(t *testing.T) {
 	})
 }
 
-func TestFindDoesNotCallADocumentAbsentBecauseOneReplicaLags(t *testing.T) {
+func TestFind_BriefReplicaLag(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		e.commit(commit("0", `{}`))
 		e.account.SetLag(cosmosdb.Lag{By: 40 * time.Millisecond})
@@ -338,10 +417,13 @@ func TestFindDoesNotCallADocumentAbsentBecauseOneReplicaLags(t *testing.T) {
 }
 
 func withInboxRecords(ttl time.Duration) setup {
-	return setup{options: func(o *cosmosstore.Options) { o.InboxRecords, o.InboxRecordTTL = true, ttl }}
+	return setup{options: func(o *cosmosstore.Options) {
+		o.InboxRecords = true
+		o.InboxRecordTTL = ttl
+	}}
 }
 
-func TestInboxRecords(t *testing.T) {
+func TestInboxRecord_Deduplicates(t *testing.T) {
 	const body = `{"amount":40}`
 	inBubble(t, withInboxRecords(24*time.Hour), func(e *env) {
 		c := commit("1", body, lines(1)...)
@@ -369,7 +451,7 @@ func TestInboxRecords(t *testing.T) {
 	})
 }
 
-func TestAnOrderThatIsRewrittenByOthersIsStillKnownByItsInboxRecord(t *testing.T) {
+func TestInboxRecord_SurvivesRewrite(t *testing.T) {
 	const body = `{"amount":40}`
 	inBubble(t, withInboxRecords(0), func(e *env) {
 		e.commit(commit("1", body))
@@ -381,11 +463,12 @@ func TestAnOrderThatIsRewrittenByOthersIsStillKnownByItsInboxRecord(t *testing.T
 
 		e.account.DeleteDocument(database, container, "1")
 		again = commit("1", body)
-		require.Equal(e.t, worker.Duplicate, judge(again, e.commit(again), body), "even when the order has been archived")
+		require.Equal(e.t, worker.Duplicate, judge(again, e.commit(again), body),
+			"even when the order has been archived")
 	})
 }
 
-func TestAnInboxRecordThatHasExpiredLetsNothingBeAppliedTwice(t *testing.T) {
+func TestInboxRecord_ExpiredFallsBack(t *testing.T) {
 	const body = `{"amount":40}`
 	inBubble(t, withInboxRecords(time.Hour), func(e *env) {
 		e.commit(commit("1", body, lines(1)...))
@@ -401,13 +484,10 @@ func TestAnInboxRecordThatHasExpiredLetsNothingBeAppliedTwice(t *testing.T) {
 	})
 }
 
-// TestAnInboxRecordThatCannotBeReadIsDecidedByItsDocument blocks the create of an inbox record that
-// no read shows.
-func TestAnInboxRecordThatCannotBeReadIsDecidedByItsDocument(t *testing.T) {
+func TestInboxRecord_UnreadableFallsBack(t *testing.T) {
 	const body, record = `{"amount":40}`, "1~part.inbox-record"
-	// The look at the primary is the second batch of a commit, after its write, and the first of
-	// Find.
-	spoil := func(status int) func(e *env, batch int) {
+	// The primary read is the second batch of a commit, and the first of Find.
+	corrupt := func(status int) func(e *env, batch int) {
 		return func(e *env, batch int) {
 			e.faults.Clear()
 			e.faults.Add(fault.On(history.ReadDocument).Key(record).Always().Before(fault.Reply(status, 0)))
@@ -417,10 +497,10 @@ func TestAnInboxRecordThatCannotBeReadIsDecidedByItsDocument(t *testing.T) {
 
 	for name, hide := range map[string]func(e *env, batch int){
 		"it has expired and is not purged": func(*env, int) { time.Sleep(2 * time.Hour) },
-		"its read is refused with 401":     spoil(401),
-		"its read is refused with 400":     spoil(400),
-		"it is answered with nothing":      spoil(204),
-		"it is said to be absent":          spoil(404),
+		"read returns 401":                 corrupt(401),
+		"read returns 400":                 corrupt(400),
+		"read returns 204":                 corrupt(204),
+		"read returns 404":                 corrupt(404),
 	} {
 		s := withInboxRecords(time.Hour)
 		s.account = func(o *cosmosdb.Options) { o.ExpiredBlocksCreate = true }
@@ -449,7 +529,7 @@ func TestAnInboxRecordThatCannotBeReadIsDecidedByItsDocument(t *testing.T) {
 		}
 	}
 
-	t.Run("nothing decides", func(t *testing.T) {
+	t.Run("no other document", func(t *testing.T) {
 		s := withInboxRecords(time.Hour)
 		s.account = func(o *cosmosdb.Options) { o.ExpiredBlocksCreate = true }
 		inBubble(t, s, func(e *env) {
@@ -462,13 +542,17 @@ func TestAnInboxRecordThatCannotBeReadIsDecidedByItsDocument(t *testing.T) {
 	})
 }
 
-func TestTheNameAndTypeOfTheInboxRecordAreTaken(t *testing.T) {
+func TestInboxRecord_ReservedNames(t *testing.T) {
 	inBubble(t, withInboxRecords(0), func(e *env) {
-		for _, d := range []worker.Document{{Name: "inbox-record", Type: "line", Content: []byte(`{}`)}, {Name: "a", Type: "inboxRecord", Content: []byte(`{}`)}} {
+		for _, d := range []worker.Document{
+			{Name: "inbox-record", Type: "line", Content: []byte(`{}`)},
+			{Name: "a", Type: "inboxRecord", Content: []byte(`{}`)},
+		} {
 			_, err := e.store.Commit(e.ctx(), commit("1", `{}`, d))
 			require.Equal(e.t, reason.InvalidEffects, requireAs[*worker.UnstorableError](e.t, err).Reason)
 		}
 		_, err := e.store.Commit(e.ctx(), commit("1", `{}`, lines(99)...))
-		require.Equal(e.t, reason.TooLarge, requireAs[*worker.UnstorableError](e.t, err).Reason, "the inbox record is an operation too")
+		require.Equal(e.t, reason.TooLarge, requireAs[*worker.UnstorableError](e.t, err).Reason,
+			"the inbox record is an operation too")
 	})
 }

@@ -22,15 +22,16 @@ import (
 
 func withRecords(o *cosmosstore.Options) { o.InboxRecords = true }
 
-// changes is a commit of a message that only changes documents, in a partition of its own choice.
+// changes returns a commit that only changes documents in a partition.
 func changes(key, partition string, e ...worker.Change) worker.Commit {
 	c := commit(key, fmt.Sprintf(`{"key":%q}`, key))
-	c.Partition, c.Documents, c.Changes = partition, nil, e
+	c.Partition = partition
+	c.Documents = nil
+	c.Changes = e
 	return c
 }
 
-// judged judges an outcome against the body of a commit, which is its key where a commit of changes
-// has none of its own.
+// judged judges an outcome, deriving the message body from the commit.
 func judged(c worker.Commit, o worker.Outcome) worker.Judgement {
 	body := fmt.Sprintf(`{"key":%q}`, c.MessageID)
 	if len(c.Documents) > 0 {
@@ -49,18 +50,19 @@ func (e *env) put(partition, id, content string) {
 
 func TestPatch_OnceDespiteLostResponses(t *testing.T) {
 	for name, rule := range map[string]*fault.Rule{
-		"nothing goes wrong":           nil,
-		"the answer is lost":           fault.On(history.ExecuteBatch).After(fault.DropReply()),
-		"the request is lost":          fault.On(history.ExecuteBatch).Before(fault.DropReply()),
-		"the store is busy":            fault.On(history.ExecuteBatch).Times(2).Before(fault.Reply(449, 0)),
-		"answers are lost three times": fault.On(history.ExecuteBatch).Times(3).After(fault.DropReply()),
+		"nothing goes wrong":   nil,
+		"lost response":        fault.On(history.ExecuteBatch).After(fault.DropReply()),
+		"the request is lost":  fault.On(history.ExecuteBatch).Before(fault.DropReply()),
+		"the store is busy":    fault.On(history.ExecuteBatch).Times(2).Before(fault.Reply(449, 0)),
+		"three lost responses": fault.On(history.ExecuteBatch).Times(3).After(fault.DropReply()),
 	} {
 		for _, path := range []string{"/pk", "/tenant/id"} {
 			t.Run(name+" on "+path, func(t *testing.T) {
-				inBubble(t, setup{options: withRecords, container: func(c *cosmosdb.ContainerSpec) { c.PartitionKey = []string{path} }}, func(e *env) {
+				inBubble(t, setup{options: withRecords, container: partitionedOn(path)}, func(e *env) {
 					e.put("913", "913", `{"status":"NEW","history":[]}`)
 					paid := func() worker.Commit {
-						return changes("M42", "913", worker.Patch("913", worker.Set("/status", "PAID"), worker.Add("/history/-", "paid")))
+						return changes("M42", "913",
+							worker.Patch("913", worker.Set("/status", "PAID"), worker.Add("/history/-", "paid")))
 					}
 					if rule != nil {
 						e.faults.Add(rule)
@@ -89,9 +91,11 @@ func TestPatch_OnceDespiteLostResponses(t *testing.T) {
 func TestCommit_DuplicatePrecedesConditions(t *testing.T) {
 	inBubble(t, setup{options: withRecords}, func(e *env) {
 		e.put("913", "913", `{"status":"NEW"}`)
-		c := changes("M42", "913", worker.Patch("913", worker.Set("/status", "PAID")).If("from c where c.status = 'NEW'"))
+		c := changes("M42", "913",
+			worker.Patch("913", worker.Set("/status", "PAID")).If("from c where c.status = 'NEW'"))
 		require.True(t, e.commit(c).Created)
-		again := changes("M42", "913", worker.Patch("913", worker.Set("/status", "PAID")).If("from c where c.status = 'NEW'"))
+		again := changes("M42", "913",
+			worker.Patch("913", worker.Set("/status", "PAID")).If("from c where c.status = 'NEW'"))
 		require.Equal(t, worker.Duplicate, judged(again, e.commit(again)))
 	})
 }
@@ -102,13 +106,25 @@ func TestCommit_StateMoved(t *testing.T) {
 		change func(etag string) worker.Change
 		reason string
 	}{
-		{"a replace under an old ETag", func(etag string) worker.Change { return worker.Replace("913", []byte(`{"n":2}`), etag) }, ""},
+		{
+			"a replace under an old ETag",
+			func(etag string) worker.Change { return worker.Replace("913", []byte(`{"n":2}`), etag) },
+			"",
+		},
 		{"a delete under an old ETag", func(etag string) worker.Change { return worker.Delete("913", etag) }, ""},
-		{"a replace of what is gone", func(etag string) worker.Change { return worker.Replace("gone", []byte(`{"n":2}`), etag) }, ""},
+		{
+			"a replace of an absent document",
+			func(etag string) worker.Change { return worker.Replace("gone", []byte(`{"n":2}`), etag) },
+			"",
+		},
 		{"a patch whose predicate does not hold", func(string) worker.Change {
 			return worker.Patch("913", worker.Set("/n", 2)).If("from c where c.n = 0")
 		}, ""},
-		{"a patch of what is not stored", func(string) worker.Change { return worker.Patch("gone", worker.Set("/n", 2)) }, reason.ChangeTargetMissing},
+		{
+			"a patch of an absent document",
+			func(string) worker.Change { return worker.Patch("gone", worker.Set("/n", 2)) },
+			reason.ChangeTargetMissing,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, setup{options: withRecords}, func(e *env) {
@@ -129,7 +145,7 @@ func TestCommit_StateMoved(t *testing.T) {
 
 				require.Equal(t, 1.0, e.document("913")["n"])
 				_, err = e.store.Read(e.ctx(), "913", "other")
-				require.ErrorIs(t, err, worker.ErrNotFound, "all of it or nothing")
+				require.ErrorIs(t, err, worker.ErrNotFound, "the batch is atomic")
 				_, err = e.store.Find(e.ctx(), "913", "M1")
 				require.ErrorIs(t, err, worker.ErrNotFound)
 			})
@@ -158,7 +174,10 @@ func TestRead_RoundTripsThroughReplace(t *testing.T) {
 
 func TestDelete_AbsentSucceeds(t *testing.T) {
 	inBubble(t, setup{options: withRecords}, func(e *env) {
-		require.True(t, e.commit(changes("M1", "p", worker.Delete("gone", ""), worker.Upsert("kept", []byte(`{}`)))).Created)
+		require.True(
+			t,
+			e.commit(changes("M1", "p", worker.Delete("gone", ""), worker.Upsert("kept", []byte(`{}`)))).Created,
+		)
 		_, err := e.store.Read(e.ctx(), "p", "kept")
 		require.NoError(t, err)
 		var many []worker.Change
@@ -215,7 +234,8 @@ func TestVersion_AnyOrder(t *testing.T) {
 								newest, applied = int64(n), applied+1
 							}
 							if again := versioned(kind, int64(n), record); record {
-								require.Equal(t, worker.Duplicate, judged(again, e.commit(again)), "a repeat, stale or not")
+								require.Equal(t, worker.Duplicate, judged(again, e.commit(again)),
+									"a repeat, stale or not")
 							}
 						}
 
@@ -241,7 +261,8 @@ func TestVersion_EqualIsStale(t *testing.T) {
 			e.put("e1", "e1", `{"data":{}}`)
 			require.True(t, e.commit(versioned(kind, 5, true)).Created)
 			other := versioned(kind, 5, true)
-			other.Key, other.DocumentID = identity.Text("other"), "other"
+			other.Key = identity.Text("other")
+			other.DocumentID = "other"
 			o := e.commit(other)
 			require.Equal(t, worker.Stale, judged(other, o))
 			r, err := e.store.Find(e.ctx(), "e1", "other")
@@ -263,7 +284,7 @@ func TestVersion_ConcurrentWriters(t *testing.T) {
 				all.Go(func() {
 					for {
 						_, err := e.store.Commit(e.ctx(), versioned(kind, n, true))
-						if _, moved := err.(*worker.StateMovedError); !moved { //nolint:errorlint // it is returned as it is
+						if _, moved := err.(*worker.StateMovedError); !moved { //nolint:errorlint // never wrapped
 							require.NoError(t, err)
 							return
 						}
@@ -300,25 +321,27 @@ func TestChange_ValidatedBeforeSending(t *testing.T) {
 		"another partition in the content":      changes("1", "p", worker.Upsert("a", []byte(`{"pk":"q"}`))),
 		"a patch of the partition key":          changes("1", "p", worker.Patch("a", worker.Set("/pk", "q"))),
 		"too many operations with the record":   changes("1", "p", many...),
-		"too many bytes":                        changes("1", "p", worker.Upsert("a", []byte(`{"x":"`+strings.Repeat("x", 1_200_000)+`"}`)), worker.Upsert("b", []byte(`{"x":"`+strings.Repeat("x", 1_200_000)+`"}`))),
-		"content that is no JSON":               changes("1", "p", worker.Upsert("a", []byte(`{"x":}`))),
+		"too many bytes": changes("1", "p",
+			worker.Upsert("a", []byte(`{"x":"`+strings.Repeat("x", 1_200_000)+`"}`)),
+			worker.Upsert("b", []byte(`{"x":"`+strings.Repeat("x", 1_200_000)+`"}`))),
+		"invalid JSON": changes("1", "p", worker.Upsert("a", []byte(`{"x":}`))),
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{options: withRecords}, func(e *env) {
 				_, err := e.store.Commit(e.ctx(), c)
-				var never *worker.UnstorableError
-				require.ErrorAs(t, err, &never)
+				var rejected *worker.UnstorableError
+				require.ErrorAs(t, err, &rejected)
 				require.Zero(t, e.requests(history.ExecuteBatch))
 			})
 		})
 	}
 
-	t.Run("changes where no inbox records are kept", func(t *testing.T) {
+	t.Run("inbox records off", func(t *testing.T) {
 		inBubble(t, setup{}, func(e *env) {
 			_, err := e.store.Commit(e.ctx(), changes("1", "p", worker.Upsert("a", []byte(`{}`))))
-			var wrong *worker.MisconfiguredError
-			require.ErrorAs(t, err, &wrong)
-			require.Contains(t, wrong.Fix, "WORKER_INBOX_RECORD")
+			var misconfigured *worker.MisconfiguredError
+			require.ErrorAs(t, err, &misconfigured)
+			require.Contains(t, misconfigured.Fix, "WORKER_INBOX_RECORD")
 		})
 	})
 }
@@ -332,11 +355,13 @@ func TestCommit_DocumentsAndChangesAreAtomic(t *testing.T) {
 		require.True(t, e.commit(c).Created)
 		require.Equal(t, before+1, e.requests(history.ExecuteBatch))
 		again := commit("o-1", `{"a":1}`)
-		again.Partition, again.Changes = c.Partition, c.Changes
+		again.Partition = c.Partition
+		again.Changes = c.Changes
 		require.Equal(t, worker.Duplicate, judged(again, e.commit(again)))
 		require.Equal(t, 1.0, e.document("cust-7")["orders"])
 		other := commit("o-1", `{"a":2}`)
-		other.Partition, other.Changes = c.Partition, c.Changes
+		other.Partition = c.Partition
+		other.Changes = c.Changes
 		require.Equal(t, worker.Conflict, judged(other, e.commit(other)))
 	})
 }
@@ -345,21 +370,23 @@ func TestPatch_RejectionAffectsOneMessage(t *testing.T) {
 	inBubble(t, setup{options: withRecords}, func(e *env) {
 		e.put("913", "913", `{"name":"x"}`)
 		for n := range 6 {
-			_, err := e.store.Commit(e.ctx(), changes(fmt.Sprint("bad", n), "913", worker.Patch("913", worker.Increment("/name", 1))))
+			_, err := e.store.Commit(e.ctx(),
+				changes(fmt.Sprint("bad", n), "913", worker.Patch("913", worker.Increment("/name", 1))))
 			var uncertain *worker.UncertainError
 			require.ErrorAs(t, err, &uncertain)
 			require.Equal(t, reason.InvalidEffects, uncertain.Reason)
 		}
 		before := e.requests(history.ExecuteBatch)
 		require.NoError(t, e.store.Ready(e.ctx()))
-		require.Equal(t, before, e.requests(history.ExecuteBatch), "an answer about one document raises no doubt of the store")
+		require.Equal(t, before, e.requests(history.ExecuteBatch), "a document-specific failure needs no write probe")
 	})
 }
 
 func TestVersion_WithCondition(t *testing.T) {
 	inBubble(t, setup{options: withRecords}, func(e *env) {
 		e.put("e1", "e1", `{"status":"CLOSED","version":1}`)
-		patch := worker.Patch("e1", worker.Set("/name", "new"), worker.Set("/version", 2)).If("FROM c WHERE c.status = 'OPEN' OR c.status = 'NEW'")
+		patch := worker.Patch("e1", worker.Set("/name", "new"), worker.Set("/version", 2)).
+			If("FROM c WHERE c.status = 'OPEN' OR c.status = 'NEW'")
 		c := changes("M1", "e1", patch)
 		c.Version = &worker.Version{Document: "e1", Path: "/version", Value: 2}
 		_, err := e.store.Commit(e.ctx(), c)
@@ -367,7 +394,7 @@ func TestVersion_WithCondition(t *testing.T) {
 		require.NotContains(t, e.document("e1"), "name")
 		c = changes("M2", "e1", patch)
 		c.Version = &worker.Version{Document: "e1", Path: "/version", Value: 1}
-		require.True(t, e.commit(c).Stale, "an old version is stale whatever else does not hold")
+		require.True(t, e.commit(c).Stale, "staleness takes precedence over the condition")
 	})
 }
 
@@ -380,8 +407,16 @@ func TestChange_KeepsExactNumbers(t *testing.T) {
 		require.Contains(t, string(state.Content), `"total":12345678901234567890`)
 		paid := strings.Replace(string(state.Content), `{`, `{"paid":98765432109876543210,`, 1)
 		require.True(t, e.commit(changes("M2", "1", worker.Replace("1", []byte(paid), state.ETag))).Created)
-		require.Equal(t, map[string]any{"/total": "12345678901234567890", "/lines/0/price": "0.1000000000000000055511151231257827", "/paid": "98765432109876543210"},
-			e.document("1")["exactNumbers"], "where the record of the message looks for them")
+		require.Equal(
+			t,
+			map[string]any{
+				"/total":         "12345678901234567890",
+				"/lines/0/price": "0.1000000000000000055511151231257827",
+				"/paid":          "98765432109876543210",
+			},
+			e.document("1")["exactNumbers"],
+			"pointers are relative to the content",
+		)
 		r, err := e.store.Find(e.ctx(), "", "1")
 		require.NoError(t, err)
 		require.Equal(t, body, string(r.Content))
@@ -399,26 +434,38 @@ func TestChange_TTL(t *testing.T) {
 		require.True(t, e.commit(changes("M1", "e1", upsert)).Created)
 		require.InDelta(t, 60, e.document("e1")["ttl"], 0)
 	})
-	inBubble(t, setup{options: withRecords, container: func(s *cosmosdb.ContainerSpec) { s.DefaultTTL = 0 }}, func(e *env) {
+	s := setup{options: withRecords, container: func(s *cosmosdb.ContainerSpec) { s.DefaultTTL = 0 }}
+	inBubble(t, s, func(e *env) {
 		_, err := e.store.Commit(e.ctx(), changes("M1", "e1", upsert))
 		require.Contains(t, requireAs[*worker.MisconfiguredError](t, err).Fix, "-1")
 	})
 }
 
 func TestChange_PartitionedByID(t *testing.T) {
-	inBubble(t, setup{container: func(s *cosmosdb.ContainerSpec) { s.PartitionKey = []string{"/id"} }}, func(e *env) {
-		own, other := changes("M1", "e1", worker.Upsert("e1", []byte(`{"n":1}`))), changes("M2", "e1", worker.Upsert("e2", []byte(`{"n":1}`)))
-		own.WithoutRecord, other.WithoutRecord = true, true
+	inBubble(t, setup{container: partitionedOn("/id")}, func(e *env) {
+		own, other := changes(
+			"M1",
+			"e1",
+			worker.Upsert("e1", []byte(`{"n":1}`)),
+		), changes(
+			"M2",
+			"e1",
+			worker.Upsert("e2", []byte(`{"n":1}`)),
+		)
+		own.WithoutRecord = true
+		other.WithoutRecord = true
 		require.True(t, e.commit(own).Created)
 		_, err := e.store.Commit(e.ctx(), other)
-		require.Contains(t, requireAs[*worker.UnstorableError](t, err).Detail, "outside of the partition")
+		require.Contains(t, requireAs[*worker.UnstorableError](t, err).Detail, "outside partition")
 	})
 }
 
-// TestVersion_InterleavedWrite stores a newer version after the
-// store has read and before it writes.
+// A newer version is stored between the store's read and its write.
 func TestVersion_InterleavedWrite(t *testing.T) {
-	for name, before := range map[string]string{"nothing was stored": "", "an older one was stored": `{"id":"e1","pk":"e1","data":{"version":1}}`} {
+	for name, before := range map[string]string{
+		"nothing was stored":      "",
+		"an older one was stored": `{"id":"e1","pk":"e1","data":{"version":1}}`,
+	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{options: withRecords}, func(e *env) {
 				if before != "" {
@@ -427,12 +474,15 @@ func TestVersion_InterleavedWrite(t *testing.T) {
 
 				write := 1
 				if before == "" {
-					write = 2 // after the look at the primary, which is a batch too
+					write = 2 // the primary read is a batch too
 				}
 
 				e.faults.Add(fault.On(history.ExecuteBatch).Nth(write).Before(fault.Call(func() {
 					e.account.DeleteDocument(database, container, "e1")
-					require.NoError(t, e.account.Seed(database, container, `{"id":"e1","pk":"e1","data":{"version":9},"name":"n9"}`))
+					require.NoError(
+						t,
+						e.account.Seed(database, container, `{"id":"e1","pk":"e1","data":{"version":9},"name":"n9"}`),
+					)
 				})))
 				require.True(t, e.commit(versioned(worker.ChangeUpsert, 5, true)).Stale)
 				require.Equal(t, "n9", e.document("e1")["name"])
@@ -451,7 +501,7 @@ func TestFind_DistinguishesRecordFromEntity(t *testing.T) {
 		again := pay()
 		o := e.commit(again)
 		require.Equal(t, worker.Duplicate, judged(again, o))
-		require.Equal(t, 2, o.Calls, "the refused batch, and a read of the record")
+		require.Equal(t, 2, o.Calls, "a rejected batch and a record read")
 		require.Empty(t, o.Existing.Type)
 		require.Nil(t, o.Existing.Content)
 	})

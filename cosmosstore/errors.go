@@ -12,12 +12,12 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// resultError is a result as an error. Its text is the store's own: that of azcosmos quotes the URL
-// and the body.
+// resultError describes a failed operation. It replaces the azcosmos error, which quotes the URL
+// and body.
 type resultError struct {
 	result
-	note   string // what else is to be said, or ""
-	ctxErr error  // the end of the context if that had ended, for those who ask with errors.Is
+	note   string // optional detail
+	ctxErr error  // the context's error, if any, for errors.Is
 }
 
 func (e *resultError) Error() string {
@@ -30,8 +30,8 @@ func (e *resultError) Error() string {
 
 func (e *resultError) Unwrap() error { return e.ctxErr }
 
-// storeError turns a result that ends a call into the error that the engine knows. Classes that a
-// call can go on from are unavailable here.
+// storeError converts a final result to an error of package worker. Retryable classes become an
+// UnavailableError.
 func storeError(ctx context.Context, r result) error {
 	cause := &resultError{result: r}
 	switch r.class {
@@ -39,20 +39,15 @@ func storeError(ctx context.Context, r result) error {
 		return &worker.UnstorableError{
 			Reason: reason.TooLarge,
 			Cause:  cause,
-			Detail: fmt.Sprintf(
-				"The store takes no documents of this size (%v). Send less in one message, such as large "+
-					"attachments by reference.",
-				r.response),
+			Detail: fmt.Sprintf("The documents exceed the Cosmos DB size limit (%v). Send smaller messages, for "+
+				"example by passing attachments by reference.", r.response),
 		}
 	case partitionFull:
 		return &worker.UnstorableError{
 			Reason: reason.PartitionFull,
 			Cause:  cause,
-			Detail: fmt.Sprintf(
-				"The logical partition of this key is full and takes no more documents (%v). Remove documents from it, or use "+
-					"keys that share no partition, and reprocess this message.",
-				r.response,
-			),
+			Detail: fmt.Sprintf("The message's logical partition is full (%v). Delete documents from it or spread "+
+				"messages over more partitions, then reprocess this message.", r.response),
 		}
 	case misconfigured:
 		return &worker.MisconfiguredError{Fix: fixFor(r.op, r.response), Cause: cause}
@@ -62,7 +57,7 @@ func storeError(ctx context.Context, r result) error {
 	return &worker.UnavailableError{RetryAfter: r.response.retryAfter, Ambiguous: r.class == ambiguous, Cause: cause}
 }
 
-// failed returns the error for a result that ends a call. A misconfigured session is reopened.
+// failed returns the error for a final result. After a misconfiguration, the store reconnects.
 func (s *Store) failed(ctx context.Context, conn *connection, r result) error {
 	if r.class == misconfigured {
 		s.disconnect(conn)
@@ -70,8 +65,7 @@ func (s *Store) failed(ctx context.Context, conn *connection, r result) error {
 	return storeError(ctx, r)
 }
 
-// probeError turns the result of a read that concerns no message into an error, or nil when the
-// store is fine.
+// probeError returns the error of a probe or metadata read, or nil if the store is healthy.
 func probeError(ctx context.Context, r result) error {
 	switch {
 	case r.class == done, r.class == absent, r.class == lagging:
@@ -82,14 +76,14 @@ func probeError(ctx context.Context, r result) error {
 	return storeError(ctx, r)
 }
 
-// timeoutError is the error of a call whose time was up.
+// timeoutError returns the error for a call whose context has ended.
 func timeoutError(ctx context.Context, op operation, text string) error {
 	return storeError(ctx, result{op, unavailable, response{failure: timedOut, text: text}})
 }
 
-// rejectionError returns the error for a rejected final write. It first probes writes, and reads unless
-// one just succeeded. If both pass, the worker decides whether the message or the store is at
-// fault.
+// rejectionError returns the error for a rejected final write. It first probes writes, and reads
+// unless one just succeeded. If both pass, the worker decides whether the message or the store is
+// at fault.
 func (k *committer) rejectionError(ctx context.Context, code, format string, args ...any) error {
 	var err error
 	if c := k.last.class; c != exists && c != tooLarge {
@@ -101,6 +95,7 @@ func (k *committer) rejectionError(ctx context.Context, code, format string, arg
 	if err != nil {
 		return err
 	}
+
 	cause := &resultError{result: k.last.result}
 	return &worker.UncertainError{Reason: code, Refused: true, Cause: cause, Detail: fmt.Sprintf(format, args...)}
 }
@@ -111,26 +106,20 @@ func uncertain(code string, cause error, format string, args ...any) error {
 	return &worker.UncertainError{Reason: code, Cause: cause, Detail: fmt.Sprintf(format, args...)}
 }
 
-// permanentError is the error for a last write that no other try will change.
+// permanentError returns the error for a write that is not worth retrying.
 func (k *committer) permanentError(ctx context.Context) error {
 	w, caveat := k.last, ""
 	if k.stats.unconfirmedWrites > 0 {
-		caveat = " The answer to an earlier try of it was lost, and nothing was found afterwards: look once more whether the order is stored."
+		caveat = " An earlier write got no response and was not found afterwards, so check again whether it was stored."
 	}
 	if w.op == opBatchChange && w.class == rejected {
 		// The response names the failed operation, so the failure is specific to this document.
 		k.store.pendingProbe.Store(nil)
-		return uncertain(
-			reason.InvalidEffects,
-			&resultError{result: w.result},
-			"The store rejected the %s of document %q%s (%v). Usually a path, value or condition does not fit "+
-				"the stored document. Fix the handler or the document, and reprocess this message.%s",
-			k.failedOperation().Kind,
-			k.failedOperation().ID,
-			describeOperations(k.failedOperation().Operations),
-			w.response,
-			caveat,
-		)
+		failed := k.failedOperation()
+		return uncertain(reason.InvalidEffects, &resultError{result: w.result},
+			"The store rejected the %s of document %q%s (%v). Usually a path, value or condition does not match the "+
+				"stored document. Fix the handler or the document, and reprocess this message.%s",
+			failed.Kind, failed.ID, describeOperations(failed.Operations), w.response, caveat)
 	}
 
 	if inconclusive := w.class == rejected || w.class == tooLarge && !k.plan.large(); !inconclusive {
@@ -141,31 +130,19 @@ func (k *committer) permanentError(ctx context.Context) error {
 		return err
 	}
 	if w.class == tooLarge {
-		return k.rejectionError(
-			ctx,
-			reason.TooLarge,
-			"The store refuses the %s of this message as too large (%v), although it has %d bytes and the "+
-				"store takes %d. Find what limits requests between the worker and the store, and reprocess this message.%s",
-			w.op,
-			w.response,
-			k.plan.size(),
-			storable.MaxBytes,
-			caveat,
-		)
+		return k.rejectionError(ctx, reason.TooLarge,
+			"The store rejected this message's %s as too large (%v), although its %d bytes are within the limit of "+
+				"%d. Raise the request size limit of any proxy or gateway, and reprocess this message.%s",
+			w.op, w.response, k.plan.size(), storable.MaxBytes, caveat)
 	}
 
-	return k.rejectionError(
-		ctx,
-		reason.NeverStorable,
-		"The store refuses the %s of this message (%v), while it answers others. Look the status "+
-			"up in the documentation of Cosmos DB; when its cause is gone, reprocess this message.%s",
-		w.op,
-		w.response,
-		caveat,
-	)
+	return k.rejectionError(ctx, reason.NeverStorable,
+		"The store rejected this message's %s (%v) but accepts other requests. Look up the status code in the "+
+			"Cosmos DB documentation, fix the cause, and reprocess this message.%s",
+		w.op, w.response, caveat)
 }
 
-// exhaustedError is the error of a commit whose tries or whose time are used up.
+// exhaustedError returns the error for a commit that has run out of retries or time.
 func (k *committer) exhaustedError(ctx context.Context) error {
 	w := k.last
 	switch {
@@ -175,47 +152,34 @@ func (k *committer) exhaustedError(ctx context.Context) error {
 	case w.class == exists:
 		return k.unreadConflictError(ctx)
 	case w.class == unexpected:
-		return k.rejectionError(
-			ctx,
-			reason.NeverStorable,
-			"The store gave an unexpected response to the %s of %d documents (%v) %d times, and they are not "+
-				"stored. Find what answers in its place, such as a proxy, and reprocess this message.",
-			w.op,
-			len(k.plan.operations),
-			w.response,
-			maxTries,
-		)
+		return k.rejectionError(ctx, reason.NeverStorable,
+			"The store returned an unexpected response to the %s of %d documents (%v) %d times, and they were not "+
+				"found. Check for a proxy that intercepts requests, and reprocess this message.",
+			w.op, len(k.plan.operations), w.response, maxTries)
 	}
 
-	if last := k.stats.last; w.response.failure == timedOut &&
-		last.status != 0 { // such as the endless 403/3 of a fail-over
-		w.response.text = fmt.Sprintf("not done in time; the last of its requests got %v", last)
+	// A timeout would hide the status that azcosmos kept retrying, such as 403/3 during a failover.
+	if last := k.stats.last; w.response.failure == timedOut && last.status != 0 {
+		w.response.text = fmt.Sprintf("timed out; the last response was %v", last)
 		w.response.retryAfter = last.retryAfter
 	}
 
 	return storeError(ctx, w.result)
 }
 
-// unreadConflictError returns the error for a rejected create whose conflicting document cannot be found.
+// unreadConflictError returns the error for a rejected create whose conflicting document cannot be
+// found.
 func (k *committer) unreadConflictError(ctx context.Context) error {
 	id, unique := k.failedOperation().ID, k.conn.layout.uniqueKeys
-	err := k.rejectionError(
-		ctx,
-		reason.ConflictUnread,
-		"The store refused to create document %q because it exists, and finds no such document: it "+
-			"has just expired, or a replica lags behind. Nothing was stored. Wait, look for the document, and reprocess this message.",
-		id,
-	)
+	err := k.rejectionError(ctx, reason.ConflictUnread,
+		"Creating document %q returned a conflict, but the document was not found. It may have just expired, or a "+
+			"replica is lagging. Nothing was stored. Wait, check whether it exists, and reprocess this message.", id)
 	if u, ok := errors.AsType[*worker.UncertainError](err); ok && len(unique) > 0 {
-		return uncertain(
-			u.Reason,
-			u.Cause,
-			"The store refused to create document %q because one like it exists, and finds none with "+
-				"this id: another document, perhaps of this very message, has the same values in a unique key of the container (%s). Nothing was stored. "+
-				"Remove that document, or use a container without unique keys, and reprocess this message.",
-			id,
-			k.conn.layout.describeUniqueKeys(),
-		)
+		return uncertain(u.Reason, u.Cause,
+			"Document %q violates a unique key of the container (%s): another document, possibly from the same "+
+				"message, has the same values. Nothing was stored. Delete that document or use a container "+
+				"without unique keys, and reprocess this message.",
+			id, k.conn.layout.describeUniqueKeys())
 	}
 	return err
 }

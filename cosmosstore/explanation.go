@@ -11,20 +11,23 @@ import (
 
 // explanation is the service's detail for a 401 or 403, which have many possible causes.
 type explanation struct {
-	excerpt string // the part of its sentence that was recognised, or ""
-	fix     string // what to do about that
+	excerpt string // the recognised part of the service's message, or ""
+	fix     string
 }
 
 const (
-	fixFirewall = "Allow this address or network in the firewall of the account (Networking), or reach the account through its private " +
-		"endpoint: from inside its virtual network, with a private DNS zone that resolves the account's name. A change takes up to 15 minutes to work."
-	fixRole = "Give the identity a data plane role with this action, such as Cosmos DB Built-in Data Contributor; a role of the control " +
-		"plane, such as Contributor, does not hold it. A new role takes some minutes to work."
-	fixClock     = "Set the clock of this machine: the service takes signatures and tokens of the last 15 minutes."
-	fixLocalAuth = "The account takes no keys: sign in with an identity that has a data plane role, instead of with a key."
+	fixFirewall = "Allow this address or network in the account's firewall (Networking), or connect through its " +
+		"private endpoint, which needs the virtual network and a private DNS zone for the account. A change " +
+		"takes up to 15 minutes."
+	fixRole = "Assign the identity a data plane role with this action, such as Cosmos DB Built-in Data " +
+		"Contributor. Control plane roles such as Contributor do not include it. A new assignment takes a few " +
+		"minutes."
+	fixClock     = "Correct the system clock: Cosmos DB accepts signatures and tokens from the last 15 minutes only."
+	fixLocalAuth = "Key authentication is disabled on the account. Use an identity with a data plane role."
 	fixKey       = "Check that the key belongs to this account and has not been rotated."
-	fixBlocked   = "Check the firewall and the private endpoint of the account, then the key or the role of the identity."
-	fixDataOnly  = "Use the account key, or an identity with a data plane role: a token cannot do this."
+	fixBlocked   = "Check the account's firewall and private endpoint, then the key or the identity's role."
+	fixDataOnly  = "This token cannot authorize the request. Use the account key, or an identity with a data plane " +
+		"role."
 )
 
 // explanations match the service messages that identify a cause. Only the match is quoted, because
@@ -35,7 +38,8 @@ var explanations = []struct {
 }{
 	{
 		regexp.MustCompile(
-			`Request originated from (IP [0-9A-Fa-f.:]+|[A-Za-z ]{1,40}) through [A-Za-z ]{1,40}\. This is blocked by your Cosmos DB account firewall settings`,
+			`Request originated from (IP [0-9A-Fa-f.:]+|[A-Za-z ]{1,40}) through [A-Za-z ]{1,40}\. ` +
+				`This is blocked by your Cosmos DB account firewall settings`,
 		),
 		fixFirewall,
 	},
@@ -47,13 +51,15 @@ var explanations = []struct {
 	},
 	{
 		regexp.MustCompile(
-			`(principal \[[0-9A-Fa-f-]{1,40}\] )?does not have (the )?required RBAC permissions to perform action \[[A-Za-z./]{1,120}\]`,
+			`(principal \[[0-9A-Fa-f-]{1,40}\] )?does not have (the )?required RBAC permissions ` +
+				`to perform action \[[A-Za-z./]{1,120}\]`,
 		),
 		fixRole,
 	},
 	{
 		regexp.MustCompile(
-			`authorization token is not valid at the current time(\. Please create another token and retry \(token start time: [A-Za-z0-9,: ]{1,40}, ` +
+			`authorization token is not valid at the current time` +
+				`(\. Please create another token and retry \(token start time: [A-Za-z0-9,: ]{1,40}, ` +
 				`token expiry time: [A-Za-z0-9,: ]{1,40}, current server time: [A-Za-z0-9,: ]{1,40}\))?`,
 		),
 		fixClock,
@@ -67,7 +73,7 @@ var explanations = []struct {
 	{regexp.MustCompile(`The input authorization token can't serve the request`), fixKey},
 }
 
-// explain finds the first sentence that it knows in the body of a 401 or 403.
+// explain returns the first known explanation in the body of a 401 or 403.
 func explain(r *http.Response) explanation {
 	if r.Body == nil {
 		return explanation{}
@@ -81,12 +87,13 @@ func explain(r *http.Response) explanation {
 	var payload struct {
 		Message string `json:"message"`
 	}
+
 	text := string(body)
 	if json.Unmarshal(body, &payload) == nil && payload.Message != "" {
 		text = payload.Message
 	}
 
-	text = strings.ReplaceAll(text, `\/`, "/") // a message may be JSON inside of JSON
+	text = strings.ReplaceAll(text, `\/`, "/") // the message may itself be JSON
 	for _, e := range explanations {
 		if excerpt := e.pattern.FindString(text); excerpt != "" {
 			return explanation{excerpt, e.fix}

@@ -9,20 +9,19 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// TestARecordOfAnUnknownFormatIsUnreadable stores, under the key of a message, records that a newer
-// worker may write: a claim that is in progress, for example, whose hash and attempt are those of
-// the message.
-func TestARecordOfAnUnknownFormatIsUnreadable(t *testing.T) {
+// A newer release may use an unknown format for uncommitted work, so even a record with this
+// message's hash and attempt ID must not match.
+func TestRecord_UnknownFormat(t *testing.T) {
 	const body = `{"amount":40}`
 	tests := []struct{ name, members, want string }{
 		{"a newer version", `"version":2,`, "version 2"},
 		{"a newer version and a state", `"version":2,"state":"claimed",`, "version 2"},
-		{"a version between", `"version":1.5,`, "version 1.5"},
+		{"a fractional version", `"version":1.5,`, "version 1.5"},
 		{"version zero", `"version":0,`, "version 0"},
 		{"a version that is a string", `"version":"1",`, `version "1"`},
 		{"a version that is null", `"version":null,`, "version null"},
 		{"a version that is a list", `"version":[1],`, "version of an unknown kind"},
-		{"a version that is a long text", fmt.Sprintf(`"version":"%0200d",`, 7), "version of an unknown kind"},
+		{"a version that is a long string", fmt.Sprintf(`"version":"%0200d",`, 7), "version of an unknown kind"},
 		{"a version with a hidden line break", `"version":"1\n2",`, "version of an unknown kind"},
 		{"no version", ``, "no version"},
 		{"no version and a state", `"state":"committed",`, "no version"},
@@ -33,16 +32,23 @@ func TestARecordOfAnUnknownFormatIsUnreadable(t *testing.T) {
 		{"an empty state", `"version":1,"state":"",`, "state of an unknown kind"},
 		{"a committed record", `"version":1,"state":"committed",`, ""},
 		{"a record whose number was rewritten", `"version":1.0,`, ""},
-		{"a record of today", `"version":1,`, ""},
+		{"the current format", `"version":1,`, ""},
 	}
 
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
 				c := commit("x-1", body)
-				require.NoError(e.t, e.account.Seed(database, container, fmt.Sprintf(`{"id":"x-1","pk":"x-1","type":"order","order":%s,"request":{%s
+				require.NoError(
+					e.t,
+					e.account.Seed(
+						database,
+						container,
+						fmt.Sprintf(`{"id":"x-1","pk":"x-1","type":"order","order":%s,"request":{%s
 					"key":"x-1","attempt":%q,"hash":%q,"parameters":{"v":1,"alg":"sha256","form":"json"},"parts":["line-1"]}}`,
-					body, tt.members, c.Attempt, c.Fingerprint.Hash)))
+							body, tt.members, c.Attempt, c.Fingerprint.Hash),
+					),
+				)
 				o := e.commit(c)
 				require.NotNil(e.t, o.Existing)
 				require.Equal(e.t, tt.want, o.Existing.Unknown)
@@ -50,7 +56,7 @@ func TestARecordOfAnUnknownFormatIsUnreadable(t *testing.T) {
 				require.NoError(e.t, err)
 				require.Equal(e.t, tt.want, found.Unknown)
 				if tt.want != "" {
-					require.Empty(e.t, found.MissingParts, "what its parts are is not known either")
+					require.Empty(e.t, found.MissingParts, "parts of an unknown format are not checked")
 				} else {
 					require.Equal(e.t, worker.Incomplete, judge(c, o, body))
 				}
@@ -59,9 +65,13 @@ func TestARecordOfAnUnknownFormatIsUnreadable(t *testing.T) {
 	}
 }
 
-func TestADocumentOfSomebodyElseHasNoFormatToBeUnknown(t *testing.T) {
+func TestRecord_ForeignDocument(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
-		for id, document := range map[string]string{"a": `{"id":"a","pk":"a"}`, "b": `{"id":"b","pk":"b","request":"x"}`, "c": `{"id":"c","pk":"c","request":null}`} {
+		for id, document := range map[string]string{
+			"a": `{"id":"a","pk":"a"}`,
+			"b": `{"id":"b","pk":"b","request":"x"}`,
+			"c": `{"id":"c","pk":"c","request":null}`,
+		} {
 			require.NoError(e.t, e.account.Seed(database, container, document))
 			found, err := e.store.Find(e.ctx(), "", id)
 			require.NoError(e.t, err)
@@ -72,10 +82,11 @@ func TestADocumentOfSomebodyElseHasNoFormatToBeUnknown(t *testing.T) {
 	})
 }
 
-func TestTheProgramIsStoredInTheInboxRecord(t *testing.T) {
+func TestRecord_StoresProgram(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		c := commit("1", `{}`, lines(1)...)
-		c.Program, c.ProgramVersion = "shop-payments", "1.4.0"
+		c.Program = "shop-payments"
+		c.ProgramVersion = "1.4.0"
 		e.commit(c)
 		found, err := e.store.Find(e.ctx(), "", "1")
 		require.NoError(e.t, err)

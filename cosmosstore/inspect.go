@@ -18,8 +18,7 @@ type Inspection struct {
 	// Documents lists the separate inbox record if there is one, the handler's documents in commit
 	// order, and the pending outbox. Missing documents are omitted.
 	Documents []StoredDocument
-	// Calls is the number of requests that the inspection took, and Charge their request charge in
-	// request units.
+	// Calls is the number of requests sent, and Charge their cost in request units.
 	Calls  int
 	Charge float64
 }
@@ -45,7 +44,10 @@ type StoredDocument struct {
 // partition defaults to the document ID. Other errors are as for [Store.Find].
 func (s *Store) Inspect(ctx context.Context, partition, documentID string) (i Inspection, err error) {
 	ctx, stats := withRequestStats(ctx)
-	defer func() { i.Calls, i.Charge = stats.count, stats.charge }()
+	defer func() {
+		i.Calls = stats.count
+		i.Charge = stats.charge
+	}()
 
 	l, err := s.lookup(ctx, partition, documentID)
 	if err != nil {
@@ -78,11 +80,15 @@ func (s *Store) Inspect(ctx context.Context, partition, documentID string) (i In
 			return i, err
 		}
 		if found.document != nil {
-			i.Documents = append(
-				i.Documents,
-				StoredDocument{ID: id, Name: name, Type: stringOf(found.document[storable.MemberType]),
-					Content: found.content(), Body: found.body, ETag: found.etag(), ModifiedAt: found.modifiedAt()},
-			)
+			i.Documents = append(i.Documents, StoredDocument{
+				ID:         id,
+				Name:       name,
+				Type:       stringOf(found.document[storable.MemberType]),
+				Content:    found.content(),
+				Body:       found.body,
+				ETag:       found.etag(),
+				ModifiedAt: found.modifiedAt(),
+			})
 		}
 	}
 

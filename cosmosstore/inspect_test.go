@@ -13,7 +13,7 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-func TestAnInspectionShowsEveryDocumentOfAKey(t *testing.T) {
+func TestInspect_ListsDocuments(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		_, err := e.store.Inspect(e.ctx(), "", "1")
 		require.ErrorIs(e.t, err, worker.ErrNotFound)
@@ -46,7 +46,7 @@ func TestAnInspectionShowsEveryDocumentOfAKey(t *testing.T) {
 	})
 }
 
-func TestAnInspectionShowsAnInboxRecordOfItsOwn(t *testing.T) {
+func TestInspect_SeparateRecord(t *testing.T) {
 	inBubble(t, setup{options: func(o *cosmosstore.Options) { o.InboxRecords = true }}, func(e *env) {
 		e.commit(commit("1", `{"a":1}`))
 		i, err := e.store.Inspect(e.ctx(), "", "1")
@@ -58,7 +58,7 @@ func TestAnInspectionShowsAnInboxRecordOfItsOwn(t *testing.T) {
 	})
 }
 
-func TestAnInspectionOfAStoreThatIsDownFails(t *testing.T) {
+func TestInspect_Outage(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		e.commit(commit("1", `{}`))
 		e.faults.Add(fault.On(history.ReadDocument).Nth(2).Before(fault.Reply(503, 0)))

@@ -66,7 +66,7 @@ func (l *Journal) Append(ctx context.Context, e JournalEntry) error {
 
 func (l *Journal) create(ctx context.Context, partition, id string, content worker.Document, at time.Time) error {
 	if problem := storable.IDProblem(id); problem != "" {
-		return fmt.Errorf("cosmosstore: the id %q of a journal entry %s", id, problem)
+		return fmt.Errorf("cosmosstore: journal entry id %q %s", id, problem)
 	}
 
 	conn, err := l.store.connection(ctx)
@@ -110,7 +110,8 @@ func (l *Journal) Entries(ctx context.Context, q JournalQuery) iter.Seq2[Journal
 				return
 			}
 			for _, e := range entries {
-				if q.Most--; !yield(e, nil) || q.Most == 0 {
+				q.Most--
+				if !yield(e, nil) || q.Most == 0 {
 					return
 				}
 			}
@@ -141,7 +142,12 @@ const (
 // newest returns the newest matching entries of one partition. It orders by _ts and stops early,
 // which works under any indexing policy (https://learn.microsoft.com/azure/cosmos-db/index-policy).
 // A cross-partition query is read in full.
-func (l *Journal) newest(ctx context.Context, conn *connection, partition string, q JournalQuery) ([]JournalEntry, error) {
+func (l *Journal) newest(
+	ctx context.Context,
+	conn *connection,
+	partition string,
+	q JournalQuery,
+) ([]JournalEntry, error) {
 	key := azcosmos.NewPartitionKey()
 	if partition != "" {
 		key = conn.layout.partitionKey(partition)
@@ -171,7 +177,7 @@ func (l *Journal) newest(ctx context.Context, conn *connection, partition string
 				Content json.RawMessage `json:"deadLetterAction"`
 			}
 			if err := json.Unmarshal(item, &d); err != nil {
-				return nil, fmt.Errorf("cosmosstore: a journal entry cannot be read: %w", err)
+				return nil, fmt.Errorf("cosmosstore: decoding journal entry: %w", err)
 			}
 
 			if d.Second < last {
@@ -208,6 +214,7 @@ func queryText(q JournalQuery, partition string) (string, []azcosmos.QueryParame
 		{Name: "@type", Value: actionType},
 		{Name: "@from", Value: from.Add(-clockSkew).Unix()},
 	}
+
 	equals := func(name string, value any) string {
 		parameter := fmt.Sprint("@p", len(parameters))
 		parameters = append(parameters, azcosmos.QueryParameter{Name: parameter, Value: value})

@@ -84,6 +84,7 @@ func (s *Store) keyRangePage(ctx context.Context, token string) (ranges []partit
 	var page struct {
 		Ranges []partitionKeyRange `json:"PartitionKeyRanges"`
 	}
+
 	err = json.NewDecoder(resp.Body).Decode(&page)
 	return page.Ranges, resp.Header.Get(headerContinuation), err
 }

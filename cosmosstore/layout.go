@@ -21,10 +21,9 @@ type layout struct {
 	// each of them.
 	keyPath string
 	paths   [][]string
-	// defaultTTL is the default time to live of the container in seconds, and nil when time to live
-	// is off.
+	// defaultTTL is the container's default TTL in seconds, or nil if TTL is off.
 	defaultTTL *int32
-	// inboxRecords and inboxRecordTTL are those of the options.
+	// inboxRecords and inboxRecordTTL are copied from Options.
 	inboxRecords   bool
 	inboxRecordTTL time.Duration
 	// typesKnown is true if the options name the types of all documents.
@@ -34,11 +33,10 @@ type layout struct {
 	placeholders [][]string
 }
 
-// byID reports whether the id is the partition key, so that every document is alone in its logical
-// partition.
+// byID reports whether the container is partitioned on /id, so each partition holds one document.
 func (l layout) byID() bool { return l.keyPathUnder(storable.MemberID) != nil }
 
-// defaultLifetime returns how long a document without a ttl member lives, or zero for ever.
+// defaultLifetime returns the TTL of a document without a ttl member, or zero if it never expires.
 func (l layout) defaultLifetime() time.Duration {
 	if l.defaultTTL == nil {
 		return 0
@@ -83,6 +81,7 @@ func newLayout(p azcosmos.ContainerProperties, o Options) layout {
 			l.uniqueKeys = append(l.uniqueKeys, k.Paths)
 		}
 	}
+
 	l.placeholders, _ = l.placeholderPaths()
 
 	return l
@@ -111,7 +110,7 @@ func layoutOf(p azcosmos.ContainerProperties, o Options) (layout, error) {
 	return layout{}, &worker.MisconfiguredError{Fix: "Fix each of these.", Cause: errors.Join(errs...)}
 }
 
-// levelPattern is one level of a partition key path: a name, in quotes where it holds a slash.
+// levelPattern matches one segment of a partition key path. A name that contains a slash is quoted.
 var levelPattern = regexp.MustCompile(`^/(?:"([^"]+)"|([^/"][^/]*))`)
 
 // splitPath splits a partition key path such as /pk, /tenant/id or /"odd name"/id into the names of
@@ -121,11 +120,12 @@ func splitPath(path string) ([]string, error) {
 	for rest := path; rest != "" || names == nil; {
 		level := levelPattern.FindStringSubmatch(rest)
 		if level == nil {
-			return nil, fmt.Errorf("the partition key path %q is not made of names that follow slashes", path)
+			return nil, fmt.Errorf("invalid partition key path %q: want a path such as /pk or /tenant/id", path)
 		}
 		names = append(names, level[1]+level[2])
 		rest = rest[len(level[0]):]
 	}
+
 	return names, nil
 }
 

@@ -28,13 +28,8 @@ func warning(fix, format string, args ...any) Finding {
 
 // containerFindings returns the reasons why a container cannot be used, and advice on it.
 func containerFindings(p azcosmos.ContainerProperties, o Options) []Finding {
-	return slices.Concat(
-		keyFindings(p.PartitionKeyDefinition, o),
-		keyValueFindings(p.PartitionKeyDefinition, o),
-		ttlFindings(p.DefaultTimeToLive, o),
-		uniqueKeyFindings(newLayout(p, o), o),
-		indexFindings(p, o),
-	)
+	return slices.Concat(keyFindings(p.PartitionKeyDefinition, o), keyValueFindings(p.PartitionKeyDefinition, o),
+		ttlFindings(p.DefaultTimeToLive, o), uniqueKeyFindings(newLayout(p, o), o), indexFindings(p, o))
 }
 
 // keyFindings returns the limits that a partition key definition puts on the store.
@@ -47,11 +42,13 @@ func keyFindings(key azcosmos.PartitionKeyDefinition, o Options) []Finding {
 	if n := o.Partition.Levels(); n != len(key.Paths) {
 		found = append(found, levelMismatch(strings.Join(key.Paths, ", "), len(key.Paths), n))
 	}
+
 	for _, path := range key.Paths {
 		found = append(found, pathFindings(path, o)...)
 	}
 
-	// Escaped values can be twice as long as version 1 allows. Verbatim ones are the owner's choice.
+	// Escaped values can be twice as long as version 1 allows. Verbatim ones are the owner's
+	// choice.
 	if key.Version != 2 && !o.Partition.Verbatim() {
 		found = append(found, fault(fixRecreate+" Or use its existing values, with WORKER_PARTITION=verbatim:SOURCE.",
 			"the partition key of the container has version %d, which hashes only the first 101 bytes of a value",
@@ -100,13 +97,13 @@ func pathFindings(path string, o Options) []Finding {
 		return []Finding{idPathFinding(o)}
 	case storable.TypeProblem(names[0]) != "" && !userMember(names[0]):
 		return []Finding{
-			fault(fixRecreate, "the partition key path %s is in a member that belongs to the store", path),
+			fault(fixRecreate, "the partition key path %s is under a member that the store reserves", path),
 		}
 	case slices.Contains(o.Types, names[0]):
 		return []Finding{typeInPath(names, names[0])}
 	case len(o.Types) == 0 && len(names) > 1:
 		return []Finding{warning("List the document types in the options, or use a container partitioned on /pk.",
-			"the partition key path is %s: the first document of type %q stops the store", path, names[0])}
+			"the partition key path is %s, so the store will stop at the first document of type %q", path, names[0])}
 	}
 
 	return nil
@@ -121,20 +118,20 @@ func userMember(name string) bool {
 }
 
 func idPathFinding(o Options) Finding {
-	const alone = "with the partition key path /id every document is alone in its partition"
+	const limit = "a container partitioned on /id allows only one document per transaction"
 
 	switch {
 	case o.InboxRecords:
-		return fault(fixRecreate, "an inbox record must be committed with its message's documents, but %s", alone)
+		return fault(fixRecreate, "an inbox record must be committed with its message's documents, but %s", limit)
 	case o.Outbox:
-		return fault(fixRecreate, "an outbox must be committed with its message's documents, but %s", alone)
+		return fault(fixRecreate, "an outbox must be committed with its message's documents, but %s", limit)
 	case len(o.Types) > 1:
 		return fault(fixRecreate, "documents of the types %s are committed together, but %s",
-			strings.Join(o.Types, ", "), alone)
+			strings.Join(o.Types, ", "), limit)
 	}
 
 	return warning("Use a container whose partition key path is /pk, unless every message becomes one document.",
-		"%s: the first message with several documents, such as an order with lines, stops the store", alone)
+		"%s: the first message with several documents, such as an order with lines, stops the store", limit)
 }
 
 // typeInPath reports that the store would have to write the partition key into a handler's content.
@@ -147,7 +144,7 @@ func typeInPath(path []string, name string) Finding {
 func ttlFindings(ttl *int32, o Options) []Finding {
 	switch {
 	case ttl == nil && o.InboxRecordTTL > 0:
-		return []Finding{fault(fixTTLOff, "the container ignores the time to live of inbox records, since its own is off")}
+		return []Finding{fault(fixTTLOff, "inbox records have a TTL, but TTL is off on the container")}
 	case ttl != nil && *ttl > 0 && !o.InboxRecords:
 		return []Finding{fault(
 			"Set WORKER_INBOX_RECORD=true (in Go, Options.InboxRecords), or set the default time to live to -1.",
@@ -164,7 +161,8 @@ func uniqueKeyFindings(l layout, o Options) []Finding {
 	paths, unfillable := l.placeholderPaths()
 	for _, key := range unfillable {
 		f := warning("Use a container without this unique key; a unique key policy cannot be changed.",
-			"the store cannot vary one of the container's unique keys (%s), so its documents collide within a partition",
+			"the store cannot vary one of the container's unique keys (%s), so its documents collide within a "+
+				"partition",
 			key)
 		if o.Partition.Verbatim() {
 			f.Severity = Fault

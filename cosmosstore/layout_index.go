@@ -7,8 +7,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// indexFindings advises on the indexing policy. A container with verbatim partition values is shared
-// with services that query it, so its index is not wasted.
+// indexFindings advises on the indexing policy. A container with verbatim partition values is
+// shared with services that query it, so its index is not wasted.
 func indexFindings(p azcosmos.ContainerProperties, o Options) []Finding {
 	switch policy := p.IndexingPolicy; {
 	case policy == nil:
@@ -22,7 +22,8 @@ func indexFindings(p azcosmos.ContainerProperties, o Options) []Finding {
 		return []Finding{warning(
 			"Unless you query the documents, exclude the path /* and include only "+outboxIndexPath+
 				" for the relay, and /type/? and the partition key for the journal.",
-			"the container indexes every property, which makes each create cost about 0.2 request units more per value")}
+			"the container indexes every property, which makes each create cost about 0.2 request units more per "+
+				"value")}
 	}
 
 	return nil
@@ -41,6 +42,7 @@ func indexesOutbox(ip azcosmos.IndexingPolicy) bool {
 	for _, p := range ip.IncludedPaths {
 		indexed[strings.ReplaceAll(p.Path, `"`, "")] = true
 	}
+
 	for _, p := range ip.ExcludedPaths {
 		indexed[strings.ReplaceAll(p.Path, `"`, "")] = false
 	}

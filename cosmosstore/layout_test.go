@@ -79,7 +79,7 @@ func TestLayout_ChangesForeignDocumentsInPlace(t *testing.T) {
 		}
 
 		require.Equal(e.t, "Paid", e.document(id)["status"])
-		require.Equal(e.t, 4, e.account.Count(database, container), "three inbox records, and no twin")
+		require.Equal(e.t, 4, e.account.Count(database, container), "three inbox records, and no second copy")
 	})
 }
 
@@ -164,8 +164,8 @@ func TestLayout_CheckExplainsMismatch(t *testing.T) {
 		{"body:/c", "escaped strings", []string{"/customerId"}, nil, cosmosstore.Warning},
 		{"string:body:/c", "2 levels (/t, /c)", []string{"/t", "/c"}, nil, cosmosstore.Fault},
 		{"string:body:/t,string:body:/c", "has one level", []string{"/c"}, nil, cosmosstore.Fault},
-		{"string:body:/t,string:body:/c", "alone in its partition", []string{"/t", "/id"}, nil, cosmosstore.Fault},
-		{"string:body:/c", "belongs to the store", []string{"/type"}, nil, cosmosstore.Fault},
+		{"string:body:/t,string:body:/c", "one document per", []string{"/t", "/id"}, nil, cosmosstore.Fault},
+		{"string:body:/c", "the store reserves", []string{"/type"}, nil, cosmosstore.Fault},
 		{"string:body:/c", "collide", []string{"/c"}, [][]string{{"/c", "/type"}}, cosmosstore.Fault},
 	} {
 		s := existingLayout{source: tt.source}.setup()
@@ -183,7 +183,7 @@ func TestLayout_CheckExplainsMismatch(t *testing.T) {
 				found = e.store.Check(e.ctx())
 			}
 
-			require.Contains(e.t, texts(found), tt.want)
+			require.Contains(e.t, formatFindings(found), tt.want)
 			require.Equal(e.t, tt.severity, found[0].Severity, tt.want)
 		})
 	}

@@ -26,13 +26,12 @@ type lookup struct {
 	conn       *connection
 	partition  string
 	documentID string
-	token      string // a session token, or "": reads see what the reply that carried it saw
+	token      string // optional session token that reads must have reached
 }
 
-// Find returns the record of a document id in a partition with the parts that are missing, or
-// [worker.ErrNotFound]. With inbox records it prefers the inbox record, and falls back on the
-// document when that has expired. A document that is not found is looked for once more at the
-// primary, since the replica or the region that was asked may lag behind.
+// Find returns the inbox record of a document id, including any missing parts, or
+// [worker.ErrNotFound]. It prefers a separate inbox record and falls back to the first document.
+// Absence is confirmed at the primary, because a replica or region may lag.
 func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.Record, error) {
 	l, err := s.lookup(ctx, partition, documentID)
 	if err != nil {
@@ -58,13 +57,17 @@ func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.
 	case separate == nil, separate.Claim != nil && separate.Claim.Released:
 		return r, err
 	}
+
 	return *separate, nil
 }
 
 // Read implements [worker.Store]. It reads from the primary, so it sees every completed commit.
 func (s *Store) Read(ctx context.Context, partition, id string) (state worker.State, err error) {
 	ctx, stats := withRequestStats(ctx)
-	defer func() { state.Calls, state.Charge = stats.count, stats.charge }()
+	defer func() {
+		state.Calls = stats.count
+		state.Charge = stats.charge
+	}()
 
 	l, err := s.lookup(ctx, partition, id)
 	if err != nil {
@@ -106,6 +109,7 @@ func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
 	case r == nil:
 		return worker.Record{}, fmt.Errorf("%w: %q", worker.ErrNotFound, l.documentID)
 	}
+
 	return *r, nil
 }
 
@@ -123,6 +127,7 @@ func (l lookup) current(ctx context.Context, id string) (readResult, error) {
 	case misconfigured, rejected: // a role that permits no batches can still read replicas
 		return l.get(ctx, id)
 	}
+
 	return readResult{}, l.store.failed(ctx, l.conn, found.result)
 }
 
@@ -131,15 +136,17 @@ func (l lookup) current(ctx context.Context, id string) (readResult, error) {
 func (l lookup) get(ctx context.Context, id string) (readResult, error) {
 	found := l.read(ctx, id)
 	if found.class == rejected && found.response.status == http.StatusBadRequest && l.token != "" {
-		l.token = "" // a gateway that does not understand the token answers like this
+		l.token = "" // the gateway may not understand the token
 		found = l.read(ctx, id)
 	}
+
 	switch found.class {
 	case done:
 		return found, nil
 	case absent, lagging, unexpected, rejected:
 		return l.atPrimary(ctx, id, found)
 	}
+
 	return readResult{}, l.store.failed(ctx, l.conn, found.result)
 }
 
@@ -160,7 +167,7 @@ func (l lookup) atPrimary(ctx context.Context, id string, found readResult) (rea
 		return readResult{}, l.store.failed(ctx, l.conn, found.result)
 	case found.class == absent:
 		if !backoff.Sleep(ctx, rereadDelay) {
-			return readResult{}, timeoutError(ctx, opRead, "no answer in time")
+			return readResult{}, timeoutError(ctx, opRead, "request timed out")
 		}
 		if found = l.read(ctx, id); found.class == done || found.class == absent {
 			return found, nil
@@ -174,23 +181,23 @@ func (l lookup) atPrimary(ctx context.Context, id string, found readResult) (rea
 	}
 
 	return readResult{}, uncertain(reason.ConflictUnread, &resultError{result: found.result},
-		"The document %q of this message cannot be read (%v), while others can. Look at it by hand, and "+
-			"reprocess this message.",
+		"Document %q cannot be read (%v), although others can. Inspect it in Data Explorer, and reprocess this "+
+			"message.",
 		l.documentID, found.response)
 }
 
-// record returns the record of the message from the first of the documents with these ids that can
-// be read, each of which may carry it, or nil when there is none.
+// record returns the inbox record in the first readable document of ids, or nil if none exists.
 func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error) {
 	var readErr error
 	for _, id := range ids {
 		found, err := l.get(ctx, id)
-		if l.token == "" && stringOf(found.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
+		if l.token == "" &&
+			stringOf(found.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
 			found, err = l.current(ctx, id)
 		}
 
 		switch {
-		case isUncertain(err): // another document of the commit may decide
+		case isUncertain(err): // another document may carry the record
 			readErr = err
 		case err != nil:
 			return nil, err
@@ -212,22 +219,24 @@ func isUncertain(err error) bool {
 // complete adds the content and the missing parts to a record.
 func (l lookup) complete(ctx context.Context, found readResult) (*worker.Record, error) {
 	r := found.record(serviceTime(found.response.date))
-	own := r.DocumentID != l.documentID
+	separate := r.DocumentID != l.documentID
 	r.DocumentID = l.documentID
-	if r.Unknown != "" || r.Claim != nil { // what its parts are is not known either, or there are none yet
+	if r.Unknown != "" || r.Claim != nil { // its parts are unknown or not yet written
 		return &r, nil
 	}
-	if own {
-		r.Type, r.Content = "", nil
+	if separate {
+		r.Type = ""
+		r.Content = nil
 	}
 
-	if own && string(found.request()["documents"]) != "0" {
+	if separate && string(found.request()["documents"]) != "0" {
 		first, err := l.get(ctx, l.documentID)
 		if err != nil && !isUncertain(err) {
 			return nil, err
 		}
-		if first.document != nil { // or somebody has deleted it
-			r.Type, r.Content = stringOf(first.document[storable.MemberType]), first.content()
+		if first.document != nil { // it may have been deleted
+			r.Type = stringOf(first.document[storable.MemberType])
+			r.Content = first.content()
 		}
 	}
 
@@ -242,17 +251,17 @@ func (l lookup) addMissing(ctx context.Context, r *worker.Record, ttls map[strin
 	age := time.Since(r.CommittedAt)
 	var parts, ids []string
 
-	// No commit has more. A program that wrote a longer list into the document must not make each
-	// repeat of it look for them all.
+	// No commit has more parts, so a longer list is corrupt and must not cause unbounded reads.
 	for _, name := range r.Parts[:min(len(r.Parts), storable.MaxOperations)] {
 		ttl, expires := ttls[name]
-		if !expires || age <= time.Duration(ttl)*time.Second-time.Minute { // a minute is left for clocks that differ
-			parts, ids = append(parts, name), append(ids, identity.PartDocumentID(l.documentID, name))
+		if !expires || age <= time.Duration(ttl)*time.Second-time.Minute { // allow for clock skew
+			parts = append(parts, name)
+			ids = append(ids, identity.PartDocumentID(l.documentID, name))
 		}
 	}
 
 	if len(ids) > 1 && !l.conn.layout.byID() {
-		readings := l.readBatch(ctx, ids) // one that is absent fails the whole batch, and so does much else
+		readings := l.readBatch(ctx, ids) // one absent part fails the whole batch
 		missing := func(found readResult) bool { return !found.writtenBy(r.Attempt) }
 		if len(readings) == len(ids) && !slices.ContainsFunc(readings, missing) {
 			return nil

@@ -6,15 +6,22 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestMembersKeepTheirText(t *testing.T) {
+func TestMembers_RoundTrip(t *testing.T) {
 	for text, want := range map[string]string{
-		`{}`: `{}`, ` {"b":1,"a":2} `: `{"a":2,"b":1}`, `{"a":1,"a":2}`: `{"a":2}`, `{"Id":1,"id":2}`: `{"Id":1,"id":2}`,
+		`{}`:              `{}`,
+		` {"b":1,"a":2} `: `{"a":2,"b":1}`,
+		`{"a":1,"a":2}`:   `{"a":2}`,
+		`{"Id":1,"id":2}`: `{"Id":1,"id":2}`,
 		`{"n":12345678901234567890.10,"o":{"x":[1, {"y":null}],"h":"<&>"}}`: `{"n":12345678901234567890.10,"o":{"x":[1,{"y":null}],"h":"<&>"}}`,
 		"{\"\\u0061\\n\":\"\\ud83d\\ude00\"}":                               `{"a\n":"\ud83d\ude00"}`,
 	} {
 		require.Equal(t, want, string(valueOf[document]([]byte(text)).encode()), text)
 	}
-	for _, text := range []string{``, `[]`, `null`, `1`, `{"a":1}{"b":2}`, `{"a":1}x`, `{"a":}`, `{"a"}`, `{"a":1`, `{"a":tru}`, `{`, "{\"a\":\"\x01\"}"} {
+
+	for _, text := range []string{
+		``, `[]`, `null`, `1`, `{"a":1}{"b":2}`, `{"a":1}x`, `{"a":}`, `{"a"}`, `{"a":1`, `{"a":tru}`,
+		`{`, "{\"a\":\"\x01\"}",
+	} {
 		require.Nil(t, valueOf[document]([]byte(text)), text)
 	}
 }

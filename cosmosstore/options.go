@@ -38,8 +38,8 @@ type Options struct {
 	// Partition is the worker's [admission.Config.Partition], which [Open] checks against the
 	// container. It is required for a hierarchical or version 1 partition key.
 	Partition admission.PartitionSource
-	// ManifestOnly opens a store to read the consumer manifest before Partition and InboxRecords are
-	// known. The container is not checked against them, so do not commit with such a store.
+	// ManifestOnly opens a store to read the consumer manifest before Partition and InboxRecords
+	// are known. The container is not checked against them, so do not commit with such a store.
 	ManifestOnly bool
 
 	// Types lists the document types the handler returns, if known, starting with the first
@@ -86,7 +86,7 @@ type Options struct {
 	MarkerTTL time.Duration
 }
 
-// A Key is an account key in base64. It does not print.
+// A Key is a base64 account key. It is redacted when formatted or logged.
 type Key string
 
 // String returns a placeholder.
@@ -113,6 +113,7 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	return o
 }
 
@@ -120,7 +121,7 @@ func (o Options) withDefaults() Options {
 type OptionError struct {
 	// Option is the name of the field, such as "Endpoint".
 	Option string
-	// Problem is a sentence that names the field in words.
+	// Problem describes the error for a user.
 	Problem string
 }
 
@@ -144,39 +145,43 @@ func (o Options) validate() error {
 	case o.Key == "" && o.Credential == nil:
 		bad("Credential", "no authentication configured: set a credential or a key")
 	case o.Key != "" && o.Credential != nil:
-		bad("Credential", "both a key and a credential are given: give one of them")
+		bad("Credential", "both a key and a credential are set: use only one")
 	}
 
 	if _, err := base64.StdEncoding.DecodeString(string(o.Key)); err != nil {
-		bad("Key", "the account key is not base64: copy it whole")
+		bad("Key", "the account key is not base64: check that it was copied completely")
 	}
 
 	o.validateNames(bad)
 	if o.RequestTimeout < 0 || o.RequestTimeout > operationTimeout {
-		bad("RequestTimeout", "request timeout %v is not from 0s to %v", o.RequestTimeout, operationTimeout)
+		bad("RequestTimeout", "request timeout %v must be between 0s and %v", o.RequestTimeout, operationTimeout)
 	}
 	if o.InboxRecordTTL != 0 && !o.InboxRecords {
-		bad("InboxRecordTTL", "inbox record TTL %v is given, but inbox records are off", o.InboxRecordTTL)
+		bad("InboxRecordTTL", "inbox record TTL %v is set, but inbox records are off", o.InboxRecordTTL)
 	}
 	if problem := storable.TTLProblem(o.InboxRecordTTL); problem != "" {
 		bad("InboxRecordTTL", "inbox record TTL %s", problem)
 	}
 
 	if l := o.Lifetime; l.Lock < 0 || l.Deliveries < 0 || l.TimeToLive < 0 || l.Review < 0 {
-		bad("Lifetime", "lifetime %+v has a negative part", l)
+		bad("Lifetime", "lifetime %+v has a negative field", l)
 	}
 
 	return errors.Join(errs...)
 }
 
 func (o Options) validateNames(bad func(option, format string, args ...any)) {
-	for _, n := range []struct{ option, label, value string }{{"Database", "database", o.Database}, {"Container", "container", o.Container}} {
+	for _, n := range []struct{ option, label, value string }{
+		{"Database", "database", o.Database},
+		{"Container", "container", o.Container},
+	} {
 		if n.value == "" {
 			bad(n.option, "%s is missing", n.label)
 		} else if strings.ContainsAny(n.value, `/\?#"%`) || strings.TrimSpace(n.value) != n.value {
-			bad(n.option, "%s %q holds a character that such a name cannot hold", n.label, n.value)
+			bad(n.option, `%s %q must not contain / \ ? # " %% or surrounding whitespace`, n.label, n.value)
 		}
 	}
+
 	for _, name := range o.Types {
 		if problem := storable.TypeProblem(name); problem != "" {
 			bad("Types", "type %q %s", name, problem)
@@ -193,9 +198,9 @@ func endpointProblem(endpoint string) string {
 	u, err := url.Parse(endpoint)
 	switch {
 	case err != nil || u.Host == "" || u.Hostname() == "":
-		return "endpoint is no URL such as https://name.documents.azure.com:443/"
+		return "endpoint must be a URL such as https://name.documents.azure.com:443/"
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != "":
-		return "endpoint must be scheme, host and port alone"
+		return "endpoint must have only a scheme, host and port"
 	case u.Scheme == "https", u.Scheme == "http" && Loopback(u.Hostname()):
 		return ""
 	case u.Scheme == "http":
@@ -235,20 +240,9 @@ func (l Lifetime) retentionWarnings(subject string, ttl time.Duration) []Finding
 	if ttl <= 0 || l == (Lifetime{}) || ttl > l.total() {
 		return nil
 	}
-	return []Finding{
-		warning(
-			"Keep them longer than that, or for ever.",
-			"%s are kept for %v, and a message can come back for %v (locks %v x %d, "+
-				"time to live %v, review %v)",
-			subject,
-			ttl,
-			l.total(),
-			l.Lock,
-			l.Deliveries,
-			l.TimeToLive,
-			l.Review,
-		),
-	}
+	return []Finding{warning("Use a longer TTL, or none.",
+		"%s expire after %v, but a message can be redelivered for %v (locks %v x %d, time to live %v, review %v)",
+		subject, ttl, l.total(), l.Lock, l.Deliveries, l.TimeToLive, l.Review)}
 }
 
 // inboxRecordWarnings returns the retention warnings for separate inbox records.
@@ -257,7 +251,7 @@ func (o Options) inboxRecordWarnings() []Finding {
 }
 
 // shortRetention is the log message for inbox records that expire too early.
-const shortRetention = "keys are forgotten too early"
+const shortRetention = "inbox records expire too early"
 
 // checkLifetime warns, once per store, if the document carrying the inbox record expires too early.
 func (s *Store) checkLifetime(ctx context.Context, first worker.Document) {

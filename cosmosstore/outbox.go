@@ -112,7 +112,8 @@ func (s *Store) Pending(ctx context.Context, partition, documentID string) (work
 	if u, ok := found.unsent(l.partition, serviceTime(found.response.date)); ok {
 		return u, nil
 	}
-	return worker.Unsent{}, fmt.Errorf("%w: everything of %q was sent", worker.ErrNotFound, documentID)
+
+	return worker.Unsent{}, fmt.Errorf("%w: %q has no pending outgoing messages", worker.ErrNotFound, documentID)
 }
 
 // serviceTime parses a Date header. It returns zero if the header is missing or invalid.

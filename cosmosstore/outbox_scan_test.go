@@ -75,7 +75,10 @@ func TestOverdue_WaitsOutBriefThrottling(t *testing.T) {
 func TestOverdue_ReadsKeyRangesWithToken(t *testing.T) {
 	withToken := setup{
 		account: func(o *cosmosdb.Options) { o.AcceptTokens = true },
-		options: func(o *cosmosstore.Options) { o.Key, o.Credential = "", &tokens{} },
+		options: func(o *cosmosstore.Options) {
+			o.Key = ""
+			o.Credential = &fakeCredential{}
+		},
 	}
 
 	inBubble(t, withToken, func(e *env) {

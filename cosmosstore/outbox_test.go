@@ -10,24 +10,28 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// TestOutbox_DeduplicatesAfterRecordExpires forgets the inbox record of a message before its messages
-// are sent.
 func TestOutbox_DeduplicatesAfterRecordExpires(t *testing.T) {
-	forgetful := func(o *cosmosstore.Options) { o.InboxRecords, o.InboxRecordTTL = true, time.Hour }
-	mortal := commit("1042", `{"amount":40}`)
-	mortal.Documents[0].TTL = time.Hour
+	expiringRecords := func(o *cosmosstore.Options) {
+		o.InboxRecords = true
+		o.InboxRecordTTL = time.Hour
+	}
+
+	expiringOrder := commit("1042", `{"amount":40}`)
+	expiringOrder.Documents[0].TTL = time.Hour
 	for _, tt := range []struct {
 		name    string
 		options func(*cosmosstore.Options)
 		commit  worker.Commit
 	}{
-		{"the record is a document of its own", forgetful, changes("1042", "913", worker.Upsert("913", []byte(`{}`)))},
-		{"the first document has the record", nil, mortal},
+		{"separate inbox record", expiringRecords, changes("1042", "913", worker.Upsert("913", []byte(`{}`)))},
+		{"the first document has the record", nil, expiringOrder},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, setup{options: tt.options}, func(e *env) {
 				c := tt.commit
-				c.Messages = []worker.Sending{{To: "stock", Name: "reserve", MessageID: "1042~part.reserve", Line: []byte(`{"body":{}}`)}}
+				c.Messages = []worker.Sending{
+					{To: "stock", Name: "reserve", MessageID: "1042~part.reserve", Line: []byte(`{"body":{}}`)},
+				}
 				require.True(t, e.commit(c).Created)
 				shown, err := e.store.Inspect(e.ctx(), c.Partition, c.DocumentID)
 				require.NoError(t, err)
@@ -41,8 +45,9 @@ func TestOutbox_DeduplicatesAfterRecordExpires(t *testing.T) {
 				require.True(t, judged(again, o).Committed(), "%v", judged(again, o))
 				require.True(t, o.Existing.Outbox)
 				require.Empty(t, o.Existing.Type)
-				require.NoError(t, e.store.Sent(e.ctx(), worker.Unsent{Partition: c.PartitionKey(), DocumentID: c.DocumentID}))
-				require.True(t, e.commit(again).Created, "once everything was sent it is forgotten")
+				require.NoError(t,
+					e.store.Sent(e.ctx(), worker.Unsent{Partition: c.PartitionKey(), DocumentID: c.DocumentID}))
+				require.True(t, e.commit(again).Created, "nothing deduplicates it once the outbox is sent")
 			})
 		})
 	}

@@ -78,6 +78,7 @@ func tryPermission(ctx context.Context, conn *connection, p Permission) (r resul
 	default:
 		b.CreateItem(body, nil)
 	}
+
 	b.ReadItem(probeID, nil) // never exists, so it aborts the batch
 
 	r, results := sendBatch(withOperation(ctx, opProbe), conn, b, "")

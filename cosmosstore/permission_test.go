@@ -14,7 +14,7 @@ import (
 
 func TestMissingPermissions_FollowsTheRole(t *testing.T) {
 	for _, path := range []string{"/pk", "/id"} {
-		partitioned := func(c *cosmosdb.ContainerSpec) { c.PartitionKey = []string{path} }
+		partitioned := partitionedOn(path)
 		inBubble(t, setup{container: partitioned}, func(e *env) {
 			missing := func(actions ...string) []cosmosstore.Permission {
 				role := []string{"Microsoft.DocumentDB/databaseAccounts/readMetadata"}

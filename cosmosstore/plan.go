@@ -32,8 +32,8 @@ type plan struct {
 // planned is one encoded operation.
 type planned struct {
 	worker.Change
-	name  string // of a document of the message, if it has one
-	body  []byte // the whole document, and what a patch takes otherwise
+	name  string // the part name, if any
+	body  []byte // the encoded document or patch
 	patch azcosmos.PatchOperations
 	// version is the version that the stored document must not have reached, or nil.
 	version *worker.Version
@@ -92,7 +92,8 @@ func (l layout) compose(c worker.Commit, state string, now time.Time) (plan, err
 	c.Documents = l.withDefaultTTL(c.Documents)
 	p := plan{partition: c.PartitionKey()}
 	if l.inboxRecords && !c.WithoutRecord {
-		p.operations, p.records = append(p.operations, l.createRecord(c, state, now)), 1
+		p.operations = append(p.operations, l.createRecord(c, state, now))
+		p.records = 1
 	}
 
 	for i, d := range c.Documents {
@@ -124,17 +125,19 @@ func (l layout) compose(c worker.Commit, state string, now time.Time) (plan, err
 	return p, p.checkBounds(len(c.Changes) > 0)
 }
 
-// create plans the creation of a document of a commit.
+// create plans one of the commit's new documents.
 func (l layout) create(c worker.Commit, d worker.Document, request *requestMember, exact []fingerprint.Exact) planned {
 	id := c.DocumentID
 	if d.Name != "" {
 		id = identity.PartDocumentID(id, d.Name)
 	}
+
 	members := l.document(c.PartitionKey(), id, d)
 	members[storable.MemberRequest] = encoded(request)
 	if len(exact) > 0 {
 		members[storable.MemberExact] = encoded(exactTexts(exact))
 	}
+
 	return planned{Change: worker.Change{Kind: changeCreate, ID: id}, name: d.Name, body: members.encode()}
 }
 
@@ -145,17 +148,19 @@ func (l layout) createRecord(c worker.Commit, state string, now time.Time) plann
 	if state == stateClaimed {
 		d.TTL = 0
 	}
+
 	request := requestOf(c, "", now)
 	request.addRecord(c, state)
 	o := l.create(c, d, request, nil)
 	if c.Claim != nil && c.Claim.ETag != "" {
-		o.Kind, o.ETag = worker.ChangeReplace, c.Claim.ETag
+		o.Kind = worker.ChangeReplace
+		o.ETag = c.Claim.ETag
 	}
+
 	return o
 }
 
-// recordIDs are the ids of the documents that may carry the record of a message, the inbox record
-// first.
+// recordIDs returns the documents that may carry a message's inbox record, the separate one first.
 func (l layout) recordIDs(documentID string) []string {
 	if l.inboxRecords {
 		return []string{inboxRecordID(documentID), documentID}
@@ -163,7 +168,7 @@ func (l layout) recordIDs(documentID string) []string {
 	return []string{documentID}
 }
 
-// recordIDs are the ids of the documents of the plan that carry the record of the message.
+// recordIDs returns the planned documents that carry the inbox record.
 func (p plan) recordIDs() []string {
 	var ids []string
 	for _, o := range p.operations[:p.records] {
@@ -172,7 +177,7 @@ func (p plan) recordIDs() []string {
 	return ids
 }
 
-// inboxRecordID is the id of the inbox record of a message.
+// inboxRecordID returns the id of a message's separate inbox record.
 func inboxRecordID(documentID string) string {
 	return identity.PartDocumentID(documentID, storable.PartInboxRecord)
 }
@@ -188,38 +193,29 @@ func (l layout) checkCommit(c worker.Commit) error {
 	}
 
 	needsRecord := len(c.Changes) > 0 || len(c.Documents) == 0 || len(c.Outcome) > 0 || c.Version != nil ||
-		c.Claim != nil ||
-		c.PartitionKey() != c.DocumentID
+		c.Claim != nil || c.PartitionKey() != c.DocumentID
 	if needsRecord && !c.WithoutRecord && !l.inboxRecords {
 		return &worker.MisconfiguredError{
 			Fix: "Set Options.InboxRecords (WORKER_INBOX_RECORD=true).",
-			Cause: errors.New(
-				"cosmosstore: the handler changes documents or only sends messages, or the messages share " +
-					"partitions or are claimed, and the store keeps no inbox records of their own"),
+			Cause: errors.New("cosmosstore: separate inbox records are off, but changes, outcomes, claims, shared " +
+				"partitions and send-only handlers require them"),
 		}
 	}
-	if together := len(
-		c.Documents,
-	) + min(
-		1,
-		len(c.Messages),
-	); (together > 1 || l.inboxRecords && !c.WithoutRecord) &&
-		l.byID() {
-		return incompatibility(
-			fixRecreate,
-			"a message needs %d documents in one transaction, and in a container with the partition key path /id "+
-				"every document is alone",
-			together,
-		)
+
+	documents := len(c.Documents) + min(1, len(c.Messages))
+	if l.byID() && (documents > 1 || l.inboxRecords && !c.WithoutRecord) {
+		return incompatibility(fixRecreate,
+			"a message needs %d documents, but a container partitioned on /id allows only one document per "+
+				"transaction", documents)
 	}
 
 	if c.Replay > 0 && l.defaultTTL == nil {
-		return incompatibility(fixTTLOff, "a reply is to be kept for %v, and the container ignores times to live", c.Replay)
+		return incompatibility(fixTTLOff, "a reply must be kept for %v, but TTL is off on the container", c.Replay)
 	}
 
 	for _, d := range c.Documents {
 		if d.TTL > 0 && l.defaultTTL == nil {
-			return incompatibility(fixTTLOff, "a document of type %+q asks for a time to live, and the container ignores it",
+			return incompatibility(fixTTLOff, "a document of type %+q has a TTL, but TTL is off on the container",
 				d.Type)
 		}
 		path := l.keyPathUnder(d.Type)
@@ -227,9 +223,9 @@ func (l layout) checkCommit(c worker.Commit) error {
 			continue
 		}
 		f := typeInPath(path, d.Type)
-		if l.typesKnown { // all of them fit, so this one is the handler's mistake
+		if l.typesKnown { // the declared types were checked, so this one is undeclared
 			return storable.HandlerFault(
-				"a document of the type %+q, which is not among the types that the store was opened for, and %s",
+				"a document of type %+q, which is not in Options.Types, and %s",
 				d.Type, f.Text)
 		}
 		return incompatibility(f.Fix, "%s", f.Text)
@@ -241,26 +237,21 @@ func (l layout) checkCommit(c worker.Commit) error {
 // checkBounds enforces the service limits, which not every emulator does.
 func (p plan) checkBounds(changes bool) error {
 	if n := len(p.operations); n > storable.MaxOperations {
-		return storable.TooMuch(
-			changes,
-			"%d documents and changes, and the store takes %d in one transaction. Let it make fewer, "+
-				"or send the message in several, with keys of their own",
-			n,
-			storable.MaxOperations,
-		)
+		return storable.TooMuch(changes,
+			"%d documents and changes, but a transaction is limited to %d. Return fewer, or split the message into "+
+				"several with separate keys",
+			n, storable.MaxOperations)
 	}
+
 	size := p.size()
 	if size <= storable.MaxBytes {
 		return nil
 	}
-	return storable.TooMuch(
-		changes,
-		"%d documents and changes that would be a request of %d bytes, and the store takes %d. Send less in one "+
-			"message, such as large attachments by reference, and numbers of more than 15 digits as strings: those take their room twice",
-		len(p.operations),
-		size,
-		storable.MaxBytes,
-	)
+
+	return storable.TooMuch(changes,
+		"%d documents and changes totalling %d bytes, but a request is limited to %d. Send attachments by "+
+			"reference, and numbers of more than 15 digits as strings, because such numbers are stored twice",
+		len(p.operations), size, storable.MaxBytes)
 }
 
 // single reports whether the plan is one create, which needs no batch.
@@ -269,8 +260,7 @@ func (p plan) single() bool { return len(p.operations) == 1 && p.operations[0].K
 // overhead covers the batch envelope of an operation and the system members of its document.
 const overhead = 512
 
-// size is the number of bytes of the request that the plan becomes, or of the document when it is
-// one.
+// size estimates the request size in bytes.
 func (p plan) size() int {
 	if p.single() {
 		return overhead + len(p.operations[0].body)

@@ -8,38 +8,41 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/cosmosstore"
-	"github.com/orderworker/orderworker/testenv/cosmosdb"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// spoiled are replies to a read that tell nothing of a document that exists: of a region far
-// behind, of a login page, of a proxy that knows better.
-var spoiled = map[string]fault.Action{
-	"404":                    fault.Reply(404, 0),
-	"404 with a page":        {Kind: fault.Refuse, Status: 404, Body: "<html>not found</html>"},
-	"404/1002":               fault.Reply(404, 1002),
-	"200 with a page":        {Kind: fault.Refuse, Status: 200, Body: "<html>sign in</html>"},
-	"200 with an empty text": {Kind: fault.Refuse, Status: 200, Body: " "},
-	"200 cut off":            {Kind: fault.Refuse, Status: 200, Body: `{"id":"1","order":{"a`},
-	"200 with another id":    {Kind: fault.Refuse, Status: 200, Body: `{"id":"2","request":{"key":"1"}}`},
-	"204":                    fault.Reply(204, 0),
-	"302":                    fault.Reply(302, 0),
-	"304":                    fault.Reply(304, 0),
+// badReads are misleading responses to a read of an existing document, as from a lagging region, a
+// login page or a proxy.
+var badReads = map[string]fault.Action{
+	"404":                   fault.Reply(404, 0),
+	"404 with a page":       {Kind: fault.Refuse, Status: 404, Body: "<html>not found</html>"},
+	"404/1002":              fault.Reply(404, 1002),
+	"200 with a page":       {Kind: fault.Refuse, Status: 200, Body: "<html>sign in</html>"},
+	"200 with a blank body": {Kind: fault.Refuse, Status: 200, Body: " "},
+	"200 truncated":         {Kind: fault.Refuse, Status: 200, Body: `{"id":"1","order":{"a`},
+	"200 with another id":   {Kind: fault.Refuse, Status: 200, Body: `{"id":"2","request":{"key":"1"}}`},
+	"204":                   fault.Reply(204, 0),
+	"302":                   fault.Reply(302, 0),
+	"304":                   fault.Reply(304, 0),
 }
 
-// TestPrimary_FindsDuplicate spoils every read while writes go on: the stored document
-// is still found and judged, with its lines, also in a container in which every document is alone.
+// Every point read fails, but the primary still returns the document and its lines.
 func TestPrimary_FindsDuplicate(t *testing.T) {
 	const body, other = `{"a":1}`, `{"a":2}`
-	byID := func(s *cosmosdb.ContainerSpec) { s.PartitionKey = []string{"/id"} }
-	for name, a := range spoiled {
+	byID := partitionedOn("/id")
+	for name, a := range badReads {
 		for shape, tt := range map[string]struct {
 			parts int
 			setup setup
-		}{"alone": {0, setup{}}, "with a line": {1, setup{}}, "with two lines": {2, setup{}}, "by id": {0, setup{container: byID}}} {
+		}{
+			"alone":          {0, setup{}},
+			"with a line":    {1, setup{}},
+			"with two lines": {2, setup{}},
+			"by id":          {0, setup{container: byID}},
+		} {
 			t.Run(name+", "+shape, func(t *testing.T) {
 				inBubble(t, tt.setup, func(e *env) {
 					e.commit(commit("1", body, lines(tt.parts)...))
@@ -53,13 +56,12 @@ func TestPrimary_FindsDuplicate(t *testing.T) {
 	}
 }
 
-// TestPrimary_UnreadableIsStoreFailure spoils batches of reads too, while creates are
-// accepted in between, so that no number of refusals in a row tells.
+// Batch reads fail too. Creates succeed in between, so consecutive failures cannot reveal it.
 func TestPrimary_UnreadableIsStoreFailure(t *testing.T) {
 	page := fault.Action{Kind: fault.Refuse, Status: 200, Body: "<html>sign in</html>"}
-	for name, a := range spoiled {
+	for name, a := range badReads {
 		if a.Status == 404 && a.Substatus == 0 {
-			continue // that is what is said of a document which is not there
+			continue // indistinguishable from an absent document
 		}
 
 		t.Run(name, func(t *testing.T) {
@@ -77,15 +79,15 @@ func TestPrimary_UnreadableIsStoreFailure(t *testing.T) {
 	}
 }
 
-// TestFind_ReplicaLag holds for the review of dead letters: a person
-// is told that an order was never made only when it was not.
+// Dead-letter review must not tell an operator that a stored order is missing.
 func TestFind_ReplicaLag(t *testing.T) {
 	for name, inboxRecords := range map[string]bool{"orders": false, "inbox-record": true} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{options: func(o *cosmosstore.Options) { o.InboxRecords = inboxRecords }}, func(e *env) {
+			s := setup{options: func(o *cosmosstore.Options) { o.InboxRecords = inboxRecords }}
+			inBubble(t, s, func(e *env) {
 				e.commit(commit("1", `{}`, lines(2)...))
 				e.commit(commit("2", `{}`, lines(2)...))
-				e.faults.Add(fault.On(history.ReadDocument).Always().Before(spoiled["404"]))
+				e.faults.Add(fault.On(history.ReadDocument).Always().Before(badReads["404"]))
 				for _, key := range []string{"1", "2"} {
 					r, err := e.store.Find(e.ctx(), "", key)
 					require.NoError(e.t, err)
@@ -99,7 +101,7 @@ func TestFind_ReplicaLag(t *testing.T) {
 				e.faults.Clear()
 				e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(fault.Reply(403, 0)))
 				_, err = e.store.Find(e.ctx(), "", "3")
-				require.ErrorIs(e.t, err, worker.ErrNotFound, "a role that may not read in batches is told what reads tell")
+				require.ErrorIs(e.t, err, worker.ErrNotFound, "a role without batches falls back to replicas")
 			})
 		})
 	}
@@ -107,12 +109,13 @@ func TestFind_ReplicaLag(t *testing.T) {
 
 func TestFind_Unconfirmed404IsUnavailable(t *testing.T) {
 	for name, a := range map[string]fault.Action{
-		"503": fault.Reply(503, 0), "404/1002": fault.Reply(404, 1002), "a page": spoiled["200 with a page"],
+		"503": fault.Reply(503, 0), "404/1002": fault.Reply(404, 1002), "a page": badReads["200 with a page"],
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
 				e.commit(commit("1", `{}`))
-				e.faults.Add(fault.On(history.ReadDocument).Before(spoiled["404"]), fault.On(history.ReadDocument).Nth(2).Times(9).Before(a))
+				e.faults.Add(fault.On(history.ReadDocument).Before(badReads["404"]),
+					fault.On(history.ReadDocument).Nth(2).Times(9).Before(a))
 				e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(fault.Reply(403, 0)))
 				_, err := e.store.Find(e.ctx(), "", "1")
 				requireAs[*worker.UnavailableError](e.t, err)
@@ -124,7 +127,7 @@ func TestFind_Unconfirmed404IsUnavailable(t *testing.T) {
 func TestPending_GarbledPrimaryDoesNotMeanSent(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		e.commit(commit("1", `{}`))
-		e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(spoiled["200 with a page"]))
+		e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(badReads["200 with a page"]))
 
 		_, err := e.store.Pending(e.ctx(), "", "1")
 		require.Error(t, err)
@@ -137,17 +140,17 @@ func TestPrimary_FailureIsOutage(t *testing.T) {
 		primary fault.Action
 		check   func(*testing.T, error)
 	}{
-		"429":                    {fault.Throttle(time.Minute), isUnavailable},
-		"429 of the operation":   {batchReply(207, 429), isUnavailable},
-		"503":                    {fault.Reply(503, 0), isUnavailable},
-		"no reply":               {fault.DropReply(), isUnavailable},
-		"403":                    {fault.Reply(403, 0), isUnread},
-		"403 of the operation":   {batchReply(207, 403), isUnread},
-		"403/3":                  {fault.Reply(403, 3), isUnavailable},
-		"404 for the whole":      {fault.Reply(404, 0), isUnread},
-		"400":                    {fault.Reply(400, 0), isUnread},
-		"two results":            {batchReply(200, 200, 200), isUnread},
-		"a read of another kind": {batchReply(200, 201), isUnread},
+		"429":                  {fault.Throttle(time.Minute), isUnavailable},
+		"429 of the operation": {batchResponse(207, 429), isUnavailable},
+		"503":                  {fault.Reply(503, 0), isUnavailable},
+		"no response":          {fault.DropReply(), isUnavailable},
+		"403":                  {fault.Reply(403, 0), isUnread},
+		"403 of the operation": {batchResponse(207, 403), isUnread},
+		"403/3":                {fault.Reply(403, 3), isUnavailable},
+		"404 for the batch":    {fault.Reply(404, 0), isUnread},
+		"400":                  {fault.Reply(400, 0), isUnread},
+		"two results":          {batchResponse(200, 200, 200), isUnread},
+		"201 for a read":       {batchResponse(200, 201), isUnread},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
@@ -172,7 +175,7 @@ func isUnread(t *testing.T, err error) {
 func TestPrimary_ReportsMissingPermission(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		e.commit(commit("1", `{}`))
-		e.faults.Add(fault.On(history.ReadDocument).Always().Before(spoiled["204"]))
+		e.faults.Add(fault.On(history.ReadDocument).Always().Before(badReads["204"]))
 		e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(fault.Reply(403, 0)))
 		_, err := e.store.Commit(e.ctx(), commit("1", `{}`))
 		requireAs[*worker.MisconfiguredError](e.t, err)
@@ -182,8 +185,8 @@ func TestPrimary_ReportsMissingPermission(t *testing.T) {
 func TestParts_BlockOnlyWithoutRecord(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		e.commit(commit("1", `{}`, lines(1)...))
-		e.faults.Add(fault.On(history.ReadDocument).Key("1").Always().Before(spoiled["404"]))
-		e.faults.Add(fault.On(history.ExecuteBatch).Before(batchReply(207, 424, 409)))
+		e.faults.Add(fault.On(history.ReadDocument).Key("1").Always().Before(badReads["404"]))
+		e.faults.Add(fault.On(history.ExecuteBatch).Before(batchResponse(207, 424, 409)))
 		again := commit("1", `{}`, lines(1)...)
 		require.Equal(e.t, worker.Duplicate, judge(again, e.commit(again), `{}`))
 	})
@@ -191,8 +194,9 @@ func TestParts_BlockOnlyWithoutRecord(t *testing.T) {
 
 func TestPrimary_RecognisesOwnWrite(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
-		e.faults.Add(fault.On(history.ReadDocument).Always().Before(spoiled["404"]))
-		e.faults.Add(fault.On(history.CreateDocument).After(fault.DropReply()), fault.On(history.CreateDocument).Nth(2).Before(fault.Reply(403, 1014)))
+		e.faults.Add(fault.On(history.ReadDocument).Always().Before(badReads["404"]))
+		e.faults.Add(fault.On(history.CreateDocument).After(fault.DropReply()),
+			fault.On(history.CreateDocument).Nth(2).Before(fault.Reply(403, 1014)))
 		c := commit("1", `{}`)
 		require.Equal(e.t, worker.Own, judge(c, e.commit(c), `{}`))
 	})
@@ -209,7 +213,7 @@ func TestRead_DropsRejectedSessionToken(t *testing.T) {
 
 func TestReady_RejectsPhantomDocument(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
-		e.faults.Add(fault.On(history.ReadDocument).Always().Before(spoiled["200 with a page"]))
+		e.faults.Add(fault.On(history.ReadDocument).Always().Before(badReads["200 with a page"]))
 		requireAs[*worker.UnavailableError](e.t, e.store.Ready(e.ctx()))
 		e.faults.Clear()
 		require.NoError(e.t, e.store.Ready(e.ctx()))

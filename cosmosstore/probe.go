@@ -7,27 +7,31 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// probeID is an id that no key has.
+// probeID is an id that no message key encodes to.
 const probeID = "~probe"
 
 // probe checks whether reads work by reading a document that never exists.
 func (s *Store) probe(ctx context.Context, conn *connection) error {
 	found := lookup{store: s, conn: conn, partition: probeID}.read(ctx, probeID)
-	if found.response.status == http.StatusOK { // nothing has this id, so something else answers in the place of the account
+	if found.response.status == http.StatusOK { // the response cannot be from Cosmos DB
 		return &worker.UnavailableError{
-			Cause: &resultError{result: found.result, note: "a document that does not exist was read"},
+			Cause: &resultError{
+				result: found.result,
+				note:   "reading a nonexistent document succeeded; check for a proxy",
+			},
 		}
 	}
 	if found.class == misconfigured {
 		s.disconnect(conn)
 	}
+
 	return probeError(ctx, found.result)
 }
 
 // probeWrite checks with a write that has no effect whether writes work. Reads cannot tell, since
 // keys, roles, proxies and regions during a failover may all treat writes differently. For opCreate
-// it sends malformed JSON and expects 400; for opBatch, a batch that is rolled back. It fails with an
-// UnavailableError or a MisconfiguredError.
+// it sends malformed JSON and expects 400; for opBatch, a batch that is rolled back. It fails with
+// an UnavailableError or a MisconfiguredError.
 func (s *Store) probeWrite(ctx context.Context, conn *connection, op operation) error {
 	opCtx, cancel := context.WithTimeout(withOperation(ctx, opProbe), operationTimeout)
 	defer cancel()
@@ -47,7 +51,7 @@ func (s *Store) probeWrite(ctx context.Context, conn *connection, op operation) 
 	}
 
 	s.requireProbe(op)
-	switch r.class = classify(opCreate, r.response); r.class {
+	switch classify(opCreate, r.response) {
 	case misconfigured, rejected, tooLarge:
 		r.class = misconfigured
 	default:

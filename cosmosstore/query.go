@@ -21,8 +21,8 @@ const (
 	maxQueryBytes     = 4 << 20
 )
 
-// excludeInternal excludes the documents that the store keeps in a message's partition. The id is tested
-// too, since another service may use the same type names.
+// excludeInternal excludes the documents that the store keeps in a message's partition. The id is
+// tested too, since another service may use the same type names.
 const excludeInternal = "NOT (CONTAINS(c.id, '~part') AND IS_STRING(c.type) AND " +
 	"c.type IN ('inboxRecord', 'outbox', 'tombstone'))"
 
@@ -92,12 +92,14 @@ func (l lookup) queryOptions(ctx context.Context, args []any) (*azcosmos.QueryOp
 	if primary.class != absent {
 		return nil, l.store.failed(ctx, l.conn, primary.result)
 	}
+
 	options.SessionToken = &primary.response.sessionToken
 
 	return options, nil
 }
 
-// queryError blames an invalid predicate on the handler, so that it does not open the store breaker.
+// queryError blames an invalid predicate on the handler, so that it does not open the store
+// breaker.
 func (l lookup) queryError(ctx context.Context, err error) error {
 	r := resultOf(opQuery, nil, err)
 	if r.response.status == http.StatusBadRequest {

@@ -80,7 +80,7 @@ func TestQuery_ProtectsChangedDocuments(t *testing.T) {
 func TestQuery_BlamesHandlerOrStore(t *testing.T) {
 	l := existingLayouts[1]
 	s := l.setup()
-	s.container = keyed("/c")
+	s.container = partitionedOn("/c")
 
 	inBubble(t, s, func(e *env) {
 		for i := range 1001 {

@@ -16,7 +16,7 @@ type readResult struct {
 	body []byte
 }
 
-// readResultOf builds the reading for an ID. A document with another ID is an unexpected response.
+// readResultOf parses a read's body. A document with another id is an unexpected response.
 func readResultOf(r result, id string, body []byte) readResult {
 	if r.class != done {
 		return readResult{result: r}
@@ -29,7 +29,7 @@ func readResultOf(r result, id string, body []byte) readResult {
 	return readResult{r, d, body}
 }
 
-// read reads one document.
+// read sends a point read, which any replica may serve.
 func (l lookup) read(ctx context.Context, id string) readResult {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
@@ -37,12 +37,13 @@ func (l lookup) read(ctx context.Context, id string) readResult {
 	if l.token != "" {
 		opts.SessionToken = &l.token
 	}
-	resp, err := l.conn.container.ReadItem(withOperation(ctx, opRead), l.conn.layout.partitionKey(l.partition), id, opts)
+	resp, err := l.conn.container.ReadItem(withOperation(ctx, opRead), l.conn.layout.partitionKey(l.partition), id,
+		opts)
 	return readResultOf(resultOf(opRead, resp.RawResponse, err), id, resp.Value)
 }
 
 // readBatch reads documents in one batch, in order. If the batch itself fails, it returns a single
-// reading with the cause.
+// result with the cause.
 //
 // A batch goes to the primary replica in the write region, so its "not found" is authoritative
 // regardless of replica lag. As a POST, it also passes a proxy that breaks GETs. It costs slightly
@@ -58,11 +59,12 @@ func (l lookup) readBatch(ctx context.Context, ids []string) []readResult {
 
 	overall, results := sendBatch(ctx, l.conn, b, l.token)
 	if len(results) != len(ids) {
-		// Without the word that the container is missing, a 404 may be anybody's.
-		overall.op, overall.class = opRead, classify(opReadContainer, overall.response)
-		if overall.class == done ||
-			overall.response.status == http.StatusNotFound && overall.class == misconfigured &&
-				overall.response.substatus != subOwnerMissing {
+		overall.op = opRead
+		overall.class = classify(opReadContainer, overall.response)
+
+		// A 404 without the substatus for a missing container may come from a proxy.
+		bare404 := overall.response.status == http.StatusNotFound && overall.response.substatus != subOwnerMissing
+		if overall.class == done || overall.class == misconfigured && bare404 {
 			overall.class = unexpected
 		}
 		return []readResult{{result: overall}}

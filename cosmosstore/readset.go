@@ -93,6 +93,7 @@ func (p *plan) bind(read worker.Read) bool {
 	case o.Kind == worker.ChangeDelete: // of an absent document
 		p.operations = slices.Delete(p.operations, i, i+1)
 	}
+
 	return false
 }
 
@@ -168,6 +169,7 @@ func (k *committer) reread(ctx context.Context) (*worker.Outcome, error) {
 		}
 		return nil, &worker.StateMovedError{Document: read.ID, Cause: errReadOutdated}
 	}
+
 	return nil, nil
 }
 
@@ -196,6 +198,7 @@ func (k *committer) snapshot() *worker.Snapshot {
 	if documents == nil {
 		return nil
 	}
+
 	return &worker.Snapshot{Documents: documents}
 }
 
@@ -218,6 +221,7 @@ func (l layout) stateOf(found readResult) worker.State {
 	if now := serviceTime(found.response.date); !now.IsZero() { // convert to the local clock
 		state.ExpiresAt = time.Now().Truncate(time.Second).Add(state.ExpiresAt.Sub(now))
 	}
+
 	return state
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
-// content returns the content of the handler, with its numbers as they were sent, or nil.
+// content returns the handler's content with exact numbers, or nil.
 func (d document) content() []byte {
 	kind := stringOf(d[storable.MemberType])
 	if content := d[kind]; kind != "" && len(content) > 0 && content[0] == '{' {
@@ -33,7 +33,7 @@ func (d document) restored(content []byte) []byte {
 	return restored
 }
 
-// request returns the request member, nil when there is none.
+// request returns the request member, or nil.
 func (d document) request() map[string]json.RawMessage {
 	return valueOf[map[string]json.RawMessage](d[storable.MemberRequest])
 }
@@ -41,10 +41,9 @@ func (d document) request() map[string]json.RawMessage {
 // attempt returns the ID of the attempt that wrote the document, or "" if it has none.
 func (d document) attempt() string { return stringOf(d.request()["attempt"]) }
 
-// etag returns the ETag of the document.
 func (d document) etag() string { return stringOf(d["_etag"]) }
 
-// modifiedAt returns when the service wrote the document last, in whole seconds.
+// modifiedAt returns the time of the last write, to the second.
 func (d document) modifiedAt() time.Time {
 	if ts := integerOf(d["_ts"]); ts > 0 {
 		return time.Unix(ts, 0).UTC()
@@ -82,7 +81,8 @@ func (d document) record(now time.Time) worker.Record {
 	}
 
 	if stringOf(req[memberState]) == stateClaimed {
-		r.Claim, r.CommittedAt = d.claim(req, now), time.Time{}
+		r.Claim = d.claim(req, now)
+		r.CommittedAt = time.Time{}
 		r.Steps = decodeSteps(valueOf[claimMember](req[memberClaim]).Steps)
 		return r
 	}
@@ -93,7 +93,7 @@ func (d document) record(now time.Time) worker.Record {
 	return r
 }
 
-// valueOf decodes a value. One that is absent or of another type is the zero value.
+// valueOf decodes raw. It returns the zero value if raw is absent or has another type.
 func valueOf[T any](raw json.RawMessage) T {
 	var v, none T
 	if json.Unmarshal(raw, &v) != nil {

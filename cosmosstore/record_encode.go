@@ -26,7 +26,7 @@ type requestMember struct {
 	MessageID string `json:"messageId"`
 	Attempt   string `json:"attempt"`
 
-	// Those of the inbox record.
+	// Set only in an inbox record.
 	Program        string                  `json:"program,omitempty"`
 	ProgramVersion string                  `json:"programVersion,omitempty"`
 	Hash           string                  `json:"hash,omitempty"`
@@ -34,7 +34,7 @@ type requestMember struct {
 	Route          map[string]string       `json:"route,omitempty"`
 	State          string                  `json:"state,omitempty"`
 	Outcome        json.RawMessage         `json:"outcome,omitempty"`
-	// OutcomeText is the outcome as it was given, when the store rounds a number of it.
+	// OutcomeText is the original outcome, if Cosmos DB would round one of its numbers.
 	OutcomeText string `json:"outcomeText,omitempty"`
 	Outbox      bool   `json:"outbox,omitempty"`
 	// Documents is 0 if the message created no documents, so readers skip the lookup.
@@ -45,17 +45,17 @@ type requestMember struct {
 	EnqueuedAt     string   `json:"enqueuedAt,omitempty"`
 	CommittedAt    string   `json:"committedAt,omitempty"`
 	Parts          []string `json:"parts,omitempty"`
-	// PartTTLs are the times to live, in seconds, of those parts that have one.
+	// PartTTLs holds the TTL in seconds of each part that expires.
 	PartTTLs map[string]int64 `json:"partTTLs,omitempty"`
-	// Claim is that of a record in progress.
+	// Claim is set while the message is in progress.
 	Claim *claimMember `json:"claim,omitempty"`
 
-	// Those of a further document: its name, and the id of the first one.
+	// Set only in a part: its name, and the id of the first document.
 	Part     string `json:"part,omitempty"`
 	Document string `json:"document,omitempty"`
 }
 
-// requestOf is the member of a document with a name, which the first one has not.
+// requestOf returns the request member for the named part. The first document has no name.
 func requestOf(c worker.Commit, name string, at time.Time) *requestMember {
 	r := &requestMember{
 		Version:     requestVersion,
@@ -65,12 +65,14 @@ func requestOf(c worker.Commit, name string, at time.Time) *requestMember {
 		CommittedAt: timeText(at),
 	}
 	if name != "" {
-		r.Part, r.Document = name, c.DocumentID
+		r.Part = name
+		r.Document = c.DocumentID
 	}
+
 	return r
 }
 
-// addRecord makes the member an inbox record in a state.
+// addRecord adds the members of an inbox record.
 func (r *requestMember) addRecord(c worker.Commit, state string) {
 	r.State = state
 	if state == stateClaimed {
@@ -85,8 +87,10 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 	}
 
 	r.Route = c.Route
-	r.Program, r.ProgramVersion = c.Program, c.ProgramVersion
-	r.Hash, r.Parameters = c.Fingerprint.Hash, &c.Fingerprint.Parameters
+	r.Program = c.Program
+	r.ProgramVersion = c.ProgramVersion
+	r.Hash = c.Fingerprint.Hash
+	r.Parameters = &c.Fingerprint.Parameters
 	r.Outcome = c.Outcome
 	r.Outbox = len(c.Messages) > 0
 	r.EnqueuedAt = timeText(c.EnqueuedAt)
@@ -132,9 +136,8 @@ const (
 	stateClaimed = "claimed"
 )
 
-// unknownFormat says why this version of the product cannot read a request member, or "" when it
-// can: see "How the stored format evolves" in the package documentation. Nil is no request member,
-// and has no format.
+// unknownFormat returns why this release cannot read a request member, or "" if it is readable or
+// nil. See "How the stored format evolves" in the package documentation.
 func unknownFormat(request map[string]json.RawMessage) string {
 	version, state := request[memberVersion], request[memberState]
 	name := stringOf(state)
@@ -156,11 +159,10 @@ func unknownFormat(request map[string]json.RawMessage) string {
 	return ""
 }
 
-// plainValue is a short text of letters, digits, dots and dashes, in quotes or not. Nothing else
-// that is stored is repeated.
+// plainValue matches the stored values that are safe to quote in an error.
 var plainValue = regexp.MustCompile(`^("[\w.-]{1,40}"|[\w.-]{1,40})$`)
 
-// quoted shows a stored value after a name: " 2", " null", or a plain word in quotes.
+// quoted formats a stored value for an error, with a leading space.
 func quoted(raw json.RawMessage) string {
 	if plainValue.Match(raw) {
 		return " " + string(raw)

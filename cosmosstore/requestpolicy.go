@@ -22,17 +22,16 @@ func (f nonRetriableError) Unwrap() error { return f.error }
 
 // errMultiRegionWrites blocks a write to an account with multi-region writes.
 var errMultiRegionWrites = errors.New(
-	"the account takes writes in several regions, where both of two creates of one id succeed")
+	"the account has multi-region writes, so two regions can each create the same id")
 
-// requestPolicy sits between azcosmos and the network, and sees every HTTP request. It bounds the
-// request in time, counts it, and sends no write to an account that takes writes in several
-// regions. A write that failed is final: azcosmos gives up on the failures that it knows, but
-// azcore replays the others, such as a reset HTTP/2 stream, and the client would meet its own
-// document. The store wants to know of each try, so it repeats writes itself, see [Store.Commit].
+// requestPolicy times and counts every HTTP request, and blocks writes to an account with
+// multi-region writes. It also stops azcore from replaying an ambiguous write, as it would after an
+// HTTP/2 stream reset: the replay would conflict with its own document. [Store.Commit] retries
+// writes itself, so it can track each one.
 type requestPolicy struct {
 	timeout time.Duration
-	// multiRegionWrites is true if the account reports multi-region writes. azcosmos reads the account
-	// before the first operation, and again on an operation five minutes later.
+	// multiRegionWrites is true if the account reports multi-region writes. azcosmos reads the
+	// account before the first operation, and again on an operation five minutes later.
 	multiRegionWrites atomic.Bool
 	// partitionFailover is true if the account has per-partition automatic failover.
 	partitionFailover atomic.Bool
@@ -59,7 +58,9 @@ func (p *requestPolicy) Do(req *policy.Request) (*http.Response, error) {
 	r := resultOf(opCreate, resp, err)
 	mayHaveHappened := op.writes() && (r.class == done || r.class == ambiguous || r.class == unexpected)
 	if c, ok := ctx.Value(statsKey{}).(*requestStats); ok {
-		c.count, c.charge, c.last = c.count+1, c.charge+r.response.charge, r.response
+		c.count++
+		c.charge += r.response.charge
+		c.last = r.response
 		if mayHaveHappened && op != opProbe {
 			c.unconfirmedWrites++
 		}
@@ -72,9 +73,9 @@ func (p *requestPolicy) Do(req *policy.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// readAccount sends the read of the account, and learns from it. azcosmos strips deadline and
-// cancellation from its context, but not the values, so the opening that it belongs to travels as
-// one, and ends the read. A reply without sense changes nothing.
+// readAccount sends an account read and records the account's features, unless the response is
+// malformed. azcosmos strips the deadline and cancellation from the context but keeps its values,
+// so the connection attempt's context is passed as a value to cancel the read.
 func (p *requestPolicy) readAccount(req *policy.Request) (*http.Response, error) {
 	opening, ok := req.Raw().Context().Value(connectKey{}).(context.Context)
 	if ok {
@@ -96,6 +97,7 @@ func (p *requestPolicy) readAccount(req *policy.Request) (*http.Response, error)
 		MultiRegionWrites *bool `json:"enableMultipleWriteLocations"`
 		PartitionFailover bool  `json:"enablePerPartitionFailoverBehavior"`
 	}
+
 	body, readErr := azruntime.Payload(resp)
 	if readErr == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(body, &account) == nil &&
 		account.MultiRegionWrites != nil {
@@ -106,13 +108,13 @@ func (p *requestPolicy) readAccount(req *policy.Request) (*http.Response, error)
 	return resp, nil
 }
 
-// requestStats are the requests of one call of the store. They travel in the context, since azcosmos sends
-// several for one operation: one after the other, so that nothing guards them.
+// requestStats accumulates the requests of one store call. It is carried in the context because
+// azcosmos may send several per operation. They are sequential, so it needs no lock.
 type requestStats struct {
 	count             int
 	charge            float64
-	unconfirmedWrites int      // writes that were sent and may have happened, whatever later ones got
-	last              response // what the last request got
+	unconfirmedWrites int // writes that may have been applied
+	last              response
 }
 
 type statsKey struct{}
@@ -124,8 +126,8 @@ func withRequestStats(ctx context.Context) (context.Context, *requestStats) {
 
 type connectKey struct{}
 
-// connectContext returns the context of an opening, which outlives the call that began it and is not
-// counted as the call's. The account reads that follow from it end with it.
+// connectContext returns the context of a connection attempt and its account reads. It outlives the
+// call that started it and is excluded from that call's statistics.
 func connectContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.WithValue(context.WithoutCancel(ctx), statsKey{}, nil), connectTimeout)
 	return context.WithValue(ctx, connectKey{}, ctx), cancel

@@ -19,7 +19,7 @@ import (
 	"github.com/orderworker/orderworker/internal/tokenerror"
 )
 
-// The headers of a reply that the store reads, in the form in which net/http keeps them.
+// Response headers, in canonical form.
 const (
 	headerSubstatus    = "X-Ms-Substatus"
 	headerActivity     = "X-Ms-Activity-Id"
@@ -35,30 +35,29 @@ const (
 	noFailure         failure = iota
 	notSent                   // no connection: the request cannot have had an effect
 	connectionLost            // the connection failed after the request may have been sent
-	timedOut                  // the time was up, or the caller gave up
-	noToken                   // the credential gave no token
-	multiRegionWrites         // the store itself refused to send a write, see requestPolicy
+	timedOut                  // the deadline passed or the caller cancelled
+	noToken                   // the credential failed to get a token
+	multiRegionWrites         // requestPolicy blocked the write
 )
 
 // response is the response to one operation, as plain values.
 type response struct {
-	failure    failure
-	status     int
-	substatus  int
-	retryAfter time.Duration
-	activityID string
-	charge     float64
-	// sessionToken is the response's session token, for consistent follow-up reads. date is the service
-	// time.
-	sessionToken, date string
+	failure      failure
+	status       int
+	substatus    int
+	retryAfter   time.Duration
+	activityID   string
+	charge       float64
+	sessionToken string
+	date         string // the service's clock
 	// text describes the failure if there is no status.
 	text string
 	// explanation is the service's detail for a 401 or 403.
 	explanation explanation
 }
 
-// responseOfError converts an azcosmos or transport error, and is the only place that inspects them. It
-// never quotes a URL or body, because both contain message IDs.
+// responseOfError converts an azcosmos or transport error, and is the only place that inspects
+// them. It never quotes a URL or body, because both contain message IDs.
 func responseOfError(err error) response {
 	if e, ok := errors.AsType[*tokenError](err); ok {
 		return response{failure: noToken, text: "no token for the account: " + tokenerror.Text(e.error)}
@@ -76,10 +75,10 @@ func responseOfError(err error) response {
 	case neverSent(err):
 		return response{failure: notSent, text: "no connection to the account: " + transportErrorText(err)}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return response{failure: timedOut, text: "no answer in time"}
+		return response{failure: timedOut, text: "request timed out"}
 	}
 
-	return response{failure: connectionLost, text: "the connection to the account broke: " + transportErrorText(err)}
+	return response{failure: connectionLost, text: "the connection to the account was lost: " + transportErrorText(err)}
 }
 
 // responseOf converts the result of an azcosmos call.
@@ -88,7 +87,7 @@ func responseOf(r *http.Response, err error) response {
 	case err != nil:
 		return responseOfError(err)
 	case r == nil:
-		return response{failure: connectionLost, text: "a call came back with neither a reply nor an error"}
+		return response{failure: connectionLost, text: "azcosmos returned neither a response nor an error"}
 	}
 
 	resp := response{
@@ -107,12 +106,12 @@ func responseOf(r *http.Response, err error) response {
 	return resp
 }
 
-// numericHeader reads a header that holds a number of at least zero. Anything else counts as zero: one NaN
-// would spoil every sum after it.
+// numericHeader parses a non-negative header. Invalid values count as zero, because one NaN would
+// corrupt every later sum.
 func numericHeader(h http.Header, name string) float64 {
 	text := strings.TrimSpace(h.Get(name))
 	if text == "" {
-		return 0 // as a rule, without the cost of an error
+		return 0 // the common case; avoids allocating an error
 	}
 	if f, err := strconv.ParseFloat(text, 64); err == nil && f >= 0 && f <= math.MaxInt32 {
 		return f
@@ -129,7 +128,7 @@ func neverSent(err error) bool {
 	return ok && connection.Op == "dial" || unknownHost || untrusted || notTLS || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// transportErrorText is the text of a transport error, without the URL that net/http puts in front.
+// transportErrorText returns an error's message without the URL that net/http adds.
 func transportErrorText(err error) string {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err

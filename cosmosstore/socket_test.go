@@ -17,8 +17,8 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// doors are the ways in which the store's own HTTP client reaches an account over sockets.
-var doors = map[string]func(t *testing.T, a *cosmosdb.Account, o *cosmosstore.Options){
+// protocols serve an account over sockets and point the options at it.
+var protocols = map[string]func(t *testing.T, a *cosmosdb.Account, o *cosmosstore.Options){
 	"HTTP/1": func(t *testing.T, a *cosmosdb.Account, o *cosmosstore.Options) {
 		l := listen(t)
 		s := a.Serve(l)
@@ -43,13 +43,13 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-// overSockets runs f for each door, with a store that uses its own HTTP client.
+// overSockets runs f for each protocol, using the store's default HTTP client.
 func overSockets(t *testing.T, f func(t *testing.T, e *env)) {
-	for name, door := range doors {
+	for name, serve := range protocols {
 		t.Run(name, func(t *testing.T) {
 			e := newEnv(t, setup{unopened: true})
 			e.options.Transport = nil
-			door(t, e.account, &e.options)
+			serve(t, e.account, &e.options)
 			e.open()
 			f(t, e)
 			require.Empty(t, e.account.Refusals())
@@ -57,10 +57,11 @@ func overSockets(t *testing.T, f func(t *testing.T, e *env)) {
 	}
 }
 
-func TestOverSocketsALostAnswerIsRecognisedAsOwn(t *testing.T) {
+func TestSockets_LostResponse(t *testing.T) {
 	const body = `{"amount":40}`
 	overSockets(t, func(t *testing.T, e *env) {
-		e.faults.Add(fault.On(history.CreateDocument).Key("1").After(fault.DropReply()), fault.On(history.ExecuteBatch).After(fault.DropReply()))
+		e.faults.Add(fault.On(history.CreateDocument).Key("1").After(fault.DropReply()),
+			fault.On(history.ExecuteBatch).After(fault.DropReply()))
 		c := commit("1", body)
 		o := e.commit(c)
 		require.Equal(t, worker.Own, judge(c, o, body))
@@ -73,7 +74,7 @@ func TestOverSocketsALostAnswerIsRecognisedAsOwn(t *testing.T) {
 	})
 }
 
-func TestOverSocketsASilentAnswerIsCutShort(t *testing.T) {
+func TestSockets_RequestTimeout(t *testing.T) {
 	overSockets(t, func(t *testing.T, e *env) {
 		require.NoError(t, e.store.Close())
 		e.options.RequestTimeout = time.Second
@@ -84,42 +85,44 @@ func TestOverSocketsASilentAnswerIsCutShort(t *testing.T) {
 	})
 }
 
-// gate is a door that cuts every connection while it is shut.
+// gate aborts every connection until it is opened.
 type gate struct {
 	account http.Handler
 	open    atomic.Bool
-	// protocol is that of the last request.
+	// protocol is the HTTP version of the last request.
 	protocol atomic.Value
 }
 
 func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.protocol.Store(r.Proto)
 	if !g.open.Load() {
-		panic(http.ErrAbortHandler) // net/http documents it for the purpose
+		panic(http.ErrAbortHandler)
 	}
 	g.account.ServeHTTP(w, r)
 }
 
-func TestOverSocketsTheStoreComesBackWithItsAccount(t *testing.T) {
+func TestSockets_Recovery(t *testing.T) {
 	e := newEnv(t, setup{unopened: true})
 	g := &gate{account: e.account}
 	s, err := cosmosdb.ServeTLS(listen(t), g)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
-	e.options.Transport, e.options.Endpoint, e.options.RootCAs = nil, s.URL(), x509.NewCertPool()
+	e.options.Transport = nil
+	e.options.Endpoint = s.URL()
+	e.options.RootCAs = x509.NewCertPool()
 	require.True(t, e.options.RootCAs.AppendCertsFromPEM(s.CertificatePEM()))
 	e.open()
 	requireAs[*worker.UnavailableError](t, e.store.Ready(t.Context()))
 	g.open.Store(true)
-	require.NoError(t, e.store.Ready(t.Context()), "the failed account read must not be kept")
+	require.NoError(t, e.store.Ready(t.Context()), "the failed account read must not be cached")
 	require.True(t, e.commit(commit("1", `{}`)).Created)
 	require.Equal(t, "HTTP/2.0", g.protocol.Load())
 }
 
-func TestOverSocketsAForeignCertificateIsRefused(t *testing.T) {
+func TestSockets_UntrustedCertificate(t *testing.T) {
 	e := newEnv(t, setup{unopened: true})
 	e.options.Transport = nil
-	doors["HTTP/2"](t, e.account, &e.options)
+	protocols["HTTP/2"](t, e.account, &e.options)
 	e.options.RootCAs = x509.NewCertPool()
 	e.open()
 	u := requireAs[*worker.UnavailableError](t, e.store.Ready(t.Context()))

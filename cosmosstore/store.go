@@ -14,47 +14,39 @@ import (
 
 var _ worker.Store = (*Store)(nil)
 
-// Store is a [worker.Store] over one container of an Azure Cosmos DB account. Make one with [Open].
+// Store is a [worker.Store] backed by one Azure Cosmos DB container. Create one with [Open].
 // All methods are safe for concurrent use.
 type Store struct {
 	opts     Options
-	http     *http.Client // nil when the options bring a transport
+	http     *http.Client // nil if Options.Transport is set
 	requests *requestPolicy
 
-	openers sync.WaitGroup // goroutines that open or renew a session
+	openers sync.WaitGroup // connection attempts in flight
 
-	// retentionWarning guards the warning that first documents expire too early, and connected the
-	// warning about the container's limitations.
+	// Each of these warnings is logged once per store.
 	retentionWarning, containerWarning sync.Once
 
-	// pendingProbe is the write probe, opCreate or opBatch, that must pass before the store is ready. It
-	// is set on a new store and nil after a healthy write. Reads are no substitute: they succeed
-	// with a read-only key, through a GET-only proxy and during a regional failover.
+	// pendingProbe is the write probe, opCreate or opBatch, that must pass before the store is
+	// ready. It is set on a new store and nil after a healthy write. Reads are no substitute: they
+	// succeed with a read-only key, through a GET-only proxy and during a regional failover.
 	pendingProbe atomic.Pointer[operation]
 
 	mu sync.Mutex
 	// guarded by mu
 	current *connection
-	opening *connection // nil when none is being opened
+	opening *connection // the connection attempt in flight, or nil
 	closed  bool
-	// nextRefresh is the earliest time to retry a failed session refresh.
+	// nextRefresh is the earliest time to retry a failed metadata refresh.
 	nextRefresh time.Time
 }
 
 // logUnexpected logs an unexpected response, without its body. One message may cause several.
 func (s *Store) logUnexpected(ctx context.Context, r result, documentID string) {
 	resp := r.response
-	s.opts.Logger.LogAttrs(
-		ctx,
-		slog.LevelWarn,
-		"unexpected store response",
-		slog.String("operation", string(r.op)),
-		slog.Int("status", resp.status),
-		slog.Int("substatus", resp.substatus),
-		slog.String("activity_id", resp.activityID),
-		slog.String("document_id", documentID),
-		slog.String("cause", cmp.Or(resp.text, resp.explanation.excerpt)),
-	)
+	s.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "unexpected store response", slog.String("operation", string(r.op)),
+		slog.Int("status", resp.status), slog.Int("substatus", resp.substatus),
+		slog.String("activity_id", resp.activityID), slog.String("document_id", documentID),
+		slog.String("cause", cmp.Or(resp.text, resp.explanation.excerpt)))
 }
 
 // warn logs findings.
@@ -65,7 +57,7 @@ func (s *Store) warn(ctx context.Context, message string, found ...Finding) {
 	}
 }
 
-// operationTimeout bounds one operation with all requests that azcosmos makes for it.
+// operationTimeout bounds one operation, including the SDK's retries.
 const operationTimeout = 15 * time.Second
 
 // Open validates the options, reporting all errors together, and tries to reach the container
@@ -107,13 +99,14 @@ func (s *Store) Ready(ctx context.Context) error {
 		return err
 	}
 	if conn.incompatible.Load() != nil || conn.needsRefresh() {
-		if conn, err = s.reconnect(ctx); err != nil {
+		conn, err = s.reconnect(ctx)
+		if err != nil {
 			return err
 		}
 	}
 
 	if incompatible := conn.incompatible.Load(); incompatible != nil {
-		return incompatible // as long as the container is the same
+		return incompatible // until the container changes
 	}
 	if err := s.probe(ctx, conn); err != nil {
 		return err

@@ -27,14 +27,13 @@ const (
 	container = "orders"
 )
 
-// hosts makes every test talk to a host of its own, since azcosmos keeps caches per endpoint for
-// the whole process.
+// hosts gives each test a unique host, because azcosmos has process-wide caches per endpoint.
 var hosts atomic.Int64
 
-// sequences gives each commit the sequence number of a message of its own.
+// sequences gives each commit a unique sequence number.
 var sequences atomic.Int64
 
-// env is an embedded account with one container, and a store over it, inside a bubble.
+// env is an embedded account with one container and a store.
 type env struct {
 	t       *testing.T
 	account *cosmosdb.Account
@@ -45,7 +44,7 @@ type env struct {
 	logged  *strings.Builder
 }
 
-// setup changes how an environment is made.
+// setup customises an env.
 type setup struct {
 	account   func(*cosmosdb.Options)
 	container func(*cosmosdb.ContainerSpec)
@@ -54,8 +53,7 @@ type setup struct {
 	unopened  bool
 }
 
-// inBubble runs f in a bubble with an embedded account, and checks at the end that nothing unknown
-// was asked of it.
+// inBubble runs f in a synctest bubble, and fails if the account received an unsupported request.
 func inBubble(t *testing.T, s setup, f func(e *env)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -118,7 +116,7 @@ func (e *env) open() {
 	require.NoError(e.t, err)
 }
 
-// requests counts the requests of one operation that reached the account, answered or not.
+// requests counts the requests of one operation that reached the account.
 func (e *env) requests(op string) int {
 	return e.history.Count(func(ev history.Event) bool { return ev.Op == op })
 }
@@ -133,13 +131,14 @@ func (e *env) document(id string) map[string]any {
 	return m
 }
 
-// commit is a commit of one order, whose attempt is unique unless the test sets it.
+// commit returns the commit of one order, with a unique attempt ID.
 func commit(key, body string, parts ...worker.Document) worker.Commit {
 	k := identity.Text(key)
 	f, err := fingerprint.Compute([]byte(body), parameters())
 	if err != nil {
 		panic(err)
 	}
+
 	return worker.Commit{
 		Key: k, DocumentID: k.DocumentID(), Attempt: fmt.Sprintf("attempt-%d", hosts.Add(1)), Fingerprint: f,
 		MessageID: key, SequenceNumber: sequences.Add(1), EnqueuedAt: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
@@ -148,19 +147,30 @@ func commit(key, body string, parts ...worker.Document) worker.Commit {
 }
 
 func parameters() fingerprint.Parameters {
-	return fingerprint.Parameters{Version: fingerprint.Version1, Algorithm: fingerprint.SHA256, Form: fingerprint.FormJSON}
+	return fingerprint.Parameters{
+		Version:   fingerprint.Version1,
+		Algorithm: fingerprint.SHA256,
+		Form:      fingerprint.FormJSON,
+	}
 }
 
-// lines are further documents of an order.
+// lines returns n order lines.
 func lines(n int) []worker.Document {
 	var docs []worker.Document
 	for i := range n {
-		docs = append(docs, worker.Document{Name: fmt.Sprintf("line-%d", i+1), Type: "line", Content: fmt.Appendf(nil, `{"sku":%d}`, i+1)})
+		docs = append(
+			docs,
+			worker.Document{
+				Name:    fmt.Sprintf("line-%d", i+1),
+				Type:    "line",
+				Content: fmt.Appendf(nil, `{"sku":%d}`, i+1),
+			},
+		)
 	}
 	return docs
 }
 
-// judge is the judgement that the engine would come to.
+// judge judges an outcome as the engine would.
 func judge(c worker.Commit, o worker.Outcome, body string) worker.Judgement {
 	return worker.Judge(c, o, rehash(body))
 }
@@ -179,7 +189,6 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// ctx is the context of the test inside the bubble.
 func (e *env) ctx() context.Context { return e.t.Context() }
 
 // commit commits c and expects no error.

@@ -18,8 +18,7 @@ var routineStatus = map[operation]int{
 	opProbe:  http.StatusBadRequest,
 }
 
-// spanStatus finds the status in the texts that azcore gives to failed spans of requests and of
-// whole operations.
+// spanStatus extracts the HTTP status from azcore's description of a failed span.
 var spanStatus = regexp.MustCompile(`(?:^|\nRESPONSE )(\d{3})\b`)
 
 // quietTracing forwards spans to p with two changes. Expected responses, such as a duplicate's
@@ -45,7 +44,8 @@ func quietTracer(t tracing.Tracer) tracing.Tracer {
 				SetStatus: func(code tracing.SpanStatus, text string) {
 					if code == tracing.SpanStatusError {
 						found := spanStatus.FindStringSubmatch(text)
-						if text = "no response"; found != nil {
+						text = "no response"
+						if found != nil {
 							status, _ := strconv.Atoi(found[1]) // three digits
 							if status == routineStatus[op] {
 								return

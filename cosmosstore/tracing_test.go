@@ -16,7 +16,7 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// spans records the spans of a store that have ended, and the failures of them.
+// spans counts ended spans and records the failed ones.
 type spans struct {
 	mu     sync.Mutex
 	ended  int
@@ -25,16 +25,19 @@ type spans struct {
 
 func (s *spans) provider() tracing.Provider {
 	return tracing.NewProvider(func(string, string) tracing.Tracer {
-		return tracing.NewTracer(func(ctx context.Context, name string, _ *tracing.SpanOptions) (context.Context, tracing.Span) {
-			return ctx, tracing.NewSpan(tracing.SpanImpl{
-				End: func() { s.note(func() { s.ended++ }) },
-				SetStatus: func(code tracing.SpanStatus, text string) {
-					if code == tracing.SpanStatusError {
-						s.note(func() { s.failed = append(s.failed, fmt.Sprintf("%s: %s", name, text)) })
-					}
-				},
-			})
-		}, nil)
+		return tracing.NewTracer(
+			func(ctx context.Context, name string, _ *tracing.SpanOptions) (context.Context, tracing.Span) {
+				return ctx, tracing.NewSpan(tracing.SpanImpl{
+					End: func() { s.note(func() { s.ended++ }) },
+					SetStatus: func(code tracing.SpanStatus, text string) {
+						if code == tracing.SpanStatusError {
+							s.note(func() { s.failed = append(s.failed, fmt.Sprintf("%s: %s", name, text)) })
+						}
+					},
+				})
+			},
+			nil,
+		)
 	}, nil)
 }
 
@@ -48,7 +51,7 @@ func traced(s *spans) setup {
 	return setup{options: func(o *cosmosstore.Options) { o.Tracing = s.provider() }}
 }
 
-func TestAnAnswerThatIsExpectedIsNoFailedSpan(t *testing.T) {
+func TestTracing_RoutineStatusIsNotFailure(t *testing.T) {
 	s := &spans{}
 	inBubble(t, traced(s), func(e *env) {
 		e.commit(commit("1", `{}`))
@@ -64,24 +67,33 @@ func TestAnAnswerThatIsExpectedIsNoFailedSpan(t *testing.T) {
 	})
 }
 
-func TestAStatusOfAnEarlierTryIsNotThatOfALostAnswer(t *testing.T) {
+func TestTracing_LostResponseAfterRetry(t *testing.T) {
 	s := &spans{}
 	inBubble(t, traced(s), func(e *env) {
-		e.faults.Add(fault.On(history.CreateDocument).Before(fault.Throttle(time.Second)), fault.On(history.CreateDocument).Nth(2).Before(fault.DropReply()))
+		e.faults.Add(fault.On(history.CreateDocument).Before(fault.Throttle(time.Second)),
+			fault.On(history.CreateDocument).Nth(2).Before(fault.DropReply()))
 		require.True(e.t, e.commit(commit("1", `{}`)).Created)
-		require.Equal(e.t, []string{"HTTP POST: 429 Too Many Requests", "HTTP POST: no response", "create_item orders: no response"}, s.failed)
+		require.Equal(e.t,
+			[]string{"HTTP POST: 429 Too Many Requests", "HTTP POST: no response", "create_item orders: no response"},
+			s.failed)
 	})
 }
 
-func TestAFailedSpanHoldsItsStatusAndNoDump(t *testing.T) {
+func TestTracing_OmitsURLAndBody(t *testing.T) {
 	for name, tt := range map[string]struct {
 		action fault.Action
 		want   []string
 	}{
-		"a refusal":                 {fault.Reply(403, 0), []string{"HTTP POST: 403 Forbidden", "create_item orders: 403 Forbidden"}},
-		"a conflict behind a 503":   {fault.Reply(503, 0), []string{"HTTP POST: 503 Service Unavailable", "create_item orders: 503 Service Unavailable"}},
-		"a connection that breaks":  {fault.DropReply(), []string{"HTTP POST: no response", "create_item orders: no response"}},
-		"a status that is no error": {fault.Reply(302, 0), nil},
+		"forbidden": {
+			fault.Reply(403, 0),
+			[]string{"HTTP POST: 403 Forbidden", "create_item orders: 403 Forbidden"},
+		},
+		"unavailable": {
+			fault.Reply(503, 0),
+			[]string{"HTTP POST: 503 Service Unavailable", "create_item orders: 503 Service Unavailable"},
+		},
+		"lost connection": {fault.DropReply(), []string{"HTTP POST: no response", "create_item orders: no response"}},
+		"redirect":        {fault.Reply(302, 0), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &spans{}

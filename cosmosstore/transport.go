@@ -15,8 +15,7 @@ import (
 // newHTTPClient returns a dedicated HTTP client. The azcosmos default is process-wide and times out
 // only after 65 s. No timeout is needed here, because requestPolicy limits every request.
 //
-// HTTP/2 connections are pinged when nothing has been read for a while, so that one that died in
-// silence is found within five seconds.
+// Idle HTTP/2 connections are pinged, so a dead one is detected within five seconds.
 func newHTTPClient(roots *x509.CertPool) *http.Client {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 30 * time.Second}
 	return &http.Client{
@@ -54,13 +53,11 @@ func (c credential) GetToken(ctx context.Context, o policy.TokenRequestOptions) 
 	return token, err
 }
 
-// maxResponseBytes bounds the body of a reply in bytes: somewhat more than the largest that the service
-// sends, a page of 4 MB.
+// maxResponseBytes is slightly above the service's largest response, a 4 MB page.
 const maxResponseBytes = 5 << 20
 
-// limitedTransport ends replies that are larger than any of the service's. azcosmos reads each to its
-// end, so one that something else sends in the place of the account, and never ends, would take all
-// memory. It counts as a connection that broke.
+// limitedTransport caps response bodies. azcosmos buffers them, so an endless body from a proxy
+// would exhaust memory. Exceeding the cap counts as a lost connection.
 type limitedTransport struct{ policy.Transporter }
 
 // Do implements policy.Transporter.

@@ -49,6 +49,7 @@ func (k *committer) resolveVersion(ctx context.Context) error {
 	if stale {
 		k.state = stateStale
 	}
+
 	return k.makePlan(ctx)
 }
 
@@ -99,7 +100,8 @@ func (k *committer) planTombstone() error {
 
 	switch {
 	case change.Kind == worker.ChangeDelete && l.byID():
-		return incompatibility(fixRecreate, "a versioned delete needs a tombstone, which the partition key /id does not allow")
+		return incompatibility(fixRecreate, "a versioned delete needs a tombstone, which the partition key /id does "+
+			"not allow")
 	case change.Kind == worker.ChangeDelete:
 		tombstone := l.document(k.plan.partition, id, worker.Document{
 			Type:    typeTombstone,
@@ -110,5 +112,6 @@ func (k *committer) planTombstone() error {
 	case change.Kind == worker.ChangeUpsert && stored.ETag != "":
 		k.plan.operations = append(k.plan.operations, planned{Change: worker.Delete(id, stored.ETag)})
 	}
+
 	return k.plan.checkBounds(true)
 }

@@ -15,23 +15,22 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// headerChanger changes the headers of every reply.
+// headerChanger modifies the headers of every response.
 type headerChanger struct {
 	policy.Transporter
-	spoil func(http.Header)
+	corrupt func(http.Header)
 }
 
 func (s headerChanger) Do(r *http.Request) (*http.Response, error) {
 	resp, err := s.Transporter.Do(r)
 	if err == nil {
-		s.spoil(resp.Header)
+		s.corrupt(resp.Header)
 	}
 	return resp, err
 }
 
-// TestHeadersWithoutSenseChangeNoJudgement takes away or replaces what the service says in headers,
-// as emulators and gateways do, the session token among it.
-func TestHeadersWithoutSenseChangeNoJudgement(t *testing.T) {
+// Emulators and gateways may drop or corrupt headers, including the session token.
+func TestResponse_InvalidHeaders(t *testing.T) {
 	const body, other = `{"a":1}`, `{"a":2}`
 	each := func(do func(h http.Header, name string)) func(http.Header) {
 		return func(h http.Header) {
@@ -43,16 +42,19 @@ func TestHeadersWithoutSenseChangeNoJudgement(t *testing.T) {
 		}
 	}
 
-	for name, spoil := range map[string]func(http.Header){
+	for name, corrupt := range map[string]func(http.Header){
 		"none":    each(func(h http.Header, name string) { h.Del(name) }),
 		"empty":   each(func(h http.Header, name string) { h.Set(name, "") }),
 		"garbage": each(func(h http.Header, name string) { h.Set(name, `garbage; "'<>`) }),
 		"numbers": each(func(h http.Header, name string) { h.Set(name, "NaN") }),
-		"huge":    each(func(h http.Header, name string) { h.Set(name, strings.Repeat("0:1#9223372036854775807,", 500)) }),
+		"huge": each(func(h http.Header, name string) {
+			h.Set(name, strings.Repeat("0:1#9223372036854775807,", 500))
+		}),
 	} {
 		for _, parts := range []int{0, 1, 3} {
 			t.Run(fmt.Sprintf("%s, %d lines", name, parts), func(t *testing.T) {
-				inBubble(t, setup{options: func(o *cosmosstore.Options) { o.Transport = headerChanger{o.Transport, spoil} }}, func(e *env) {
+				s := setup{options: func(o *cosmosstore.Options) { o.Transport = headerChanger{o.Transport, corrupt} }}
+				inBubble(t, s, func(e *env) {
 					o := e.commit(commit("1", body, lines(parts)...))
 					require.True(e.t, o.Created)
 					require.Zero(e.t, o.Charge)
@@ -68,18 +70,23 @@ func TestHeadersWithoutSenseChangeNoJudgement(t *testing.T) {
 	}
 }
 
-// endless answers a request with a body that has no end once it is told to.
+// endless returns an infinite response body once enabled.
 type endless struct {
 	policy.Transporter
-	begun *atomic.Bool
-	read  *atomic.Int64
+	enabled *atomic.Bool
+	read    *atomic.Int64
 }
 
 func (e endless) Do(r *http.Request) (*http.Response, error) {
-	if !e.begun.Load() {
+	if !e.enabled.Load() {
 		return e.Transporter.Do(r)
 	}
-	return &http.Response{StatusCode: http.StatusCreated, Header: http.Header{}, Body: io.NopCloser(zeros{e.read}), Request: r}, nil
+	return &http.Response{
+		StatusCode: http.StatusCreated,
+		Header:     http.Header{},
+		Body:       io.NopCloser(zeros{e.read}),
+		Request:    r,
+	}, nil
 }
 
 type zeros struct{ read *atomic.Int64 }
@@ -90,16 +97,17 @@ func (z zeros) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestAReplyWithoutEndIsCutOff(t *testing.T) {
-	var begun atomic.Bool
+func TestResponse_SizeLimit(t *testing.T) {
+	var enabled atomic.Bool
 	var read atomic.Int64
-	inBubble(t, setup{options: func(o *cosmosstore.Options) { o.Transport = endless{o.Transport, &begun, &read} }}, func(e *env) {
+	s := setup{options: func(o *cosmosstore.Options) { o.Transport = endless{o.Transport, &enabled, &read} }}
+	inBubble(t, s, func(e *env) {
 		require.True(e.t, e.commit(commit("1", `{"a":1}`)).Created)
-		begun.Store(true)
+		enabled.Store(true)
 		_, err := e.store.Commit(e.ctx(), commit("2", `{"a":1}`))
 		var unavailable *worker.UnavailableError
 		require.ErrorAs(e.t, err, &unavailable)
-		require.True(e.t, unavailable.Ambiguous, "it may have been the account after all")
+		require.True(e.t, unavailable.Ambiguous, "the write may have been applied")
 		require.Less(e.t, read.Load(), int64(100<<20))
 		require.Error(e.t, e.store.Ready(e.ctx()))
 	})

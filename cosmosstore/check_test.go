@@ -14,16 +14,16 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// texts are the findings of a check, one line each.
-func texts(found []cosmosstore.Finding) string {
+// formatFindings formats findings, one per line.
+func formatFindings(found []cosmosstore.Finding) string {
 	var all []string
 	for _, f := range found {
-		all = append(all, line(f))
+		all = append(all, formatFinding(f))
 	}
 	return strings.Join(all, "\n")
 }
 
-func TestACheckOfAGoodContainerFindsNothingAndWritesNothing(t *testing.T) {
+func TestCheck_HealthyContainer(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		require.Empty(e.t, e.store.Check(e.ctx()))
 		require.Zero(e.t, e.account.Count(database, container))
@@ -31,43 +31,52 @@ func TestACheckOfAGoodContainerFindsNothingAndWritesNothing(t *testing.T) {
 	})
 }
 
-func TestACheckSaysWhatIsWrongAndWhatToDo(t *testing.T) {
-	queue := cosmosstore.Lifetime{Lock: time.Minute, Deliveries: 10, TimeToLive: 14 * 24 * time.Hour, Review: 30 * 24 * time.Hour}
+func TestCheck_ReportsCauseAndFix(t *testing.T) {
+	queue := cosmosstore.Lifetime{
+		Lock:       time.Minute,
+		Deliveries: 10,
+		TimeToLive: 14 * 24 * time.Hour,
+		Review:     30 * 24 * time.Hour,
+	}
 	tests := []struct {
 		name      string
 		container func(*cosmosdb.ContainerSpec)
 		options   func(*cosmosstore.Options)
 		before    func(e *env)
 		severity  cosmosstore.Severity
-		says      []string
+		wantText  []string
 	}{
 		{"unique keys", func(s *cosmosdb.ContainerSpec) { s.UniqueKeys = [][]string{{"/type"}} }, nil, nil,
 			cosmosstore.Warning, []string{"unique keys"}},
-		{"the id is the partition key", func(s *cosmosdb.ContainerSpec) { s.PartitionKey = []string{"/id"} }, nil, nil,
+		{"the id is the partition key", partitionedOn("/id"), nil, nil,
 			cosmosstore.Warning, []string{"several documents", "/pk"}},
-		{"the partition key is inside another member", func(s *cosmosdb.ContainerSpec) { s.PartitionKey = []string{"/line/x"} }, nil, nil,
+		{"the partition key is inside another member", partitionedOn("/line/x"), nil, nil,
 			cosmosstore.Warning, []string{"/line/x", `type "line"`}},
-		{"a key that may only read", nil, nil, func(e *env) {
+		{"read-only key", nil, nil, func(e *env) {
 			e.faults.Add(fault.On(history.CreateDocument).Always().Before(fault.Reply(401, 0)))
-		}, cosmosstore.Fault, []string{"create: 401", "a key that may write"}},
+		}, cosmosstore.Fault, []string{"create: 401", "read-write key"}},
 		{"everything is indexed", func(s *cosmosdb.ContainerSpec) { s.IndexNothing = false }, nil, nil,
 			cosmosstore.Warning, []string{"indexes every property", "/*"}},
-		{"inbox records that are forgotten too early", nil,
-			func(o *cosmosstore.Options) { o.InboxRecords, o.InboxRecordTTL, o.Lifetime = true, 24*time.Hour, queue }, nil,
+		{"inbox records expire too early", nil,
+			func(o *cosmosstore.Options) {
+				o.InboxRecords = true
+				o.InboxRecordTTL = 24 * time.Hour
+				o.Lifetime = queue
+			}, nil,
 			cosmosstore.Warning, []string{"24h0m0s", "1056h10m0s"}},
 		{"the container is changed after the start", nil, nil, func(e *env) {
 			e.faults.Add(fault.On(history.ReadContainer).Always().Before(fault.Action{Kind: fault.Refuse, Status: 200,
 				Body: `{"id":"orders","_rid":"x","partitionKey":{"paths":["/pk"],"version":2},"defaultTtl":60}`}))
 		}, cosmosstore.Fault, []string{"removes every document after 1m0s"}},
-		{"the account takes writes in several regions", nil, nil, func(e *env) {
+		{"multi-region writes", nil, nil, func(e *env) {
 			e.account.SetMultiWrite(true)
 			time.Sleep(6 * time.Minute)
 			e.store.Check(e.ctx())
 			time.Sleep(time.Second)
-		}, cosmosstore.Fault, []string{"several regions", "multi-region writes"}},
-		{"rights are missing", nil, nil, func(e *env) { e.account.DenyData(0) },
+		}, cosmosstore.Fault, []string{"two regions", "multi-region writes"}},
+		{"missing permissions", nil, nil, func(e *env) { e.account.DenyData(0) },
 			cosmosstore.Fault, []string{"403", "data plane role"}},
-		{"creates alone are forbidden", nil, nil, func(e *env) {
+		{"only creates are forbidden", nil, nil, func(e *env) {
 			e.faults.Add(fault.On(history.CreateDocument).Always().Before(fault.Reply(403, 5302)))
 		}, cosmosstore.Fault, []string{"create: 403/5302", "data plane role"}},
 		{"the store is down", nil, nil, func(e *env) {
@@ -87,8 +96,8 @@ func TestACheckSaysWhatIsWrongAndWhatToDo(t *testing.T) {
 				found := e.store.Check(e.ctx())
 				require.NotEmpty(e.t, found)
 				require.Equal(e.t, tt.severity, found[0].Severity)
-				for _, says := range tt.says {
-					require.Contains(e.t, texts(found), says)
+				for _, wantText := range tt.wantText {
+					require.Contains(e.t, formatFindings(found), wantText)
 				}
 
 				for _, f := range found {
@@ -101,49 +110,62 @@ func TestACheckSaysWhatIsWrongAndWhatToDo(t *testing.T) {
 	}
 }
 
-func TestInboxRecordsThatAreForgottenTooEarlyAreToldOfAtTheStart(t *testing.T) {
+func TestRetention_WarnsAtOpen(t *testing.T) {
 	short := func(o *cosmosstore.Options) {
-		o.InboxRecords, o.InboxRecordTTL, o.Lifetime = true, 24*time.Hour, cosmosstore.Lifetime{TimeToLive: 14 * 24 * time.Hour}
+		o.InboxRecords = true
+		o.InboxRecordTTL = 24 * time.Hour
+		o.Lifetime = cosmosstore.Lifetime{TimeToLive: 14 * 24 * time.Hour}
 	}
 	inBubble(t, setup{options: short}, func(e *env) {
-		require.Contains(e.t, e.logged.String(), "inbox records are kept for 24h0m0s, and a message can come back for 336h0m0s")
+		require.Contains(e.t, e.logged.String(),
+			"inbox records expire after 24h0m0s, but a message can be redelivered for 336h0m0s")
 		require.True(e.t, e.commit(commit("1", `{}`)).Created, "it is a warning")
 	})
 }
 
-func TestAFirstDocumentThatExpiresBeforeItsMessageCanNoLongerComeBackIsToldOfOnce(t *testing.T) {
+func TestRetention_WarnsOfDocumentTTL(t *testing.T) {
 	life := cosmosstore.Lifetime{Lock: time.Minute, Deliveries: 10, TimeToLive: time.Hour}
 	for name, tt := range map[string]struct {
 		ttl          time.Duration
 		lifetime     cosmosstore.Lifetime
 		inboxRecords bool
-		told         int
+		warnings     int
 	}{
-		"too short":                   {30 * time.Minute, life, false, 1},
-		"just as long":                {70 * time.Minute, life, false, 1},
-		"long enough":                 {71 * time.Minute, life, false, 0},
-		"for ever":                    {0, life, false, 0},
-		"where inbox records decide":  {30 * time.Minute, life, true, 0},
-		"where nothing is known":      {30 * time.Minute, cosmosstore.Lifetime{}, false, 0},
-		"where one part is not known": {30 * time.Minute, cosmosstore.Lifetime{TimeToLive: time.Hour}, false, 1},
+		"too short":              {30 * time.Minute, life, false, 1},
+		"just as long":           {70 * time.Minute, life, false, 1},
+		"long enough":            {71 * time.Minute, life, false, 0},
+		"no TTL":                 {0, life, false, 0},
+		"separate inbox records": {30 * time.Minute, life, true, 0},
+		"unknown lifetime":       {30 * time.Minute, cosmosstore.Lifetime{}, false, 0},
+		"partly known lifetime":  {30 * time.Minute, cosmosstore.Lifetime{TimeToLive: time.Hour}, false, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{options: func(o *cosmosstore.Options) { o.Lifetime, o.InboxRecords = tt.lifetime, tt.inboxRecords }}, func(e *env) {
+			s := setup{options: func(o *cosmosstore.Options) {
+				o.Lifetime = tt.lifetime
+				o.InboxRecords = tt.inboxRecords
+			}}
+			inBubble(t, s, func(e *env) {
 				for _, key := range []string{"1", "2", "3"} {
 					c := commit(key, `{}`)
 					c.Documents[0].TTL = tt.ttl
 					require.True(e.t, e.commit(c).Created)
 				}
-				require.Equal(e.t, tt.told, strings.Count(e.logged.String(), "keys are forgotten too early"))
+				require.Equal(e.t, tt.warnings, strings.Count(e.logged.String(), "inbox records expire too early"))
 			})
 		})
 	}
 }
 
-func TestInboxRecordsThatOutliveEveryMessageAreNotWarnedAbout(t *testing.T) {
+func TestRetention_LongEnough(t *testing.T) {
 	long := func(o *cosmosstore.Options) {
-		o.InboxRecords, o.InboxRecordTTL = true, 90*24*time.Hour
-		o.Lifetime = cosmosstore.Lifetime{Lock: time.Minute, Deliveries: 10, TimeToLive: 14 * 24 * time.Hour, Review: 30 * 24 * time.Hour}
+		o.InboxRecords = true
+		o.InboxRecordTTL = 90 * 24 * time.Hour
+		o.Lifetime = cosmosstore.Lifetime{
+			Lock:       time.Minute,
+			Deliveries: 10,
+			TimeToLive: 14 * 24 * time.Hour,
+			Review:     30 * 24 * time.Hour,
+		}
 	}
 	inBubble(t, setup{options: long}, func(e *env) {
 		require.Empty(e.t, e.store.Check(e.ctx()))
@@ -151,14 +173,18 @@ func TestInboxRecordsThatOutliveEveryMessageAreNotWarnedAbout(t *testing.T) {
 	})
 }
 
-func TestFindingsNameEveryFaultOfAnErrorByItself(t *testing.T) {
+func TestFindings_OnePerCause(t *testing.T) {
 	_, err := cosmosstore.Open(t.Context(), cosmosstore.Options{Endpoint: "ftp://a", Container: "c"})
 	found := cosmosstore.Findings(err)
 	require.Len(t, found, 3, "scheme, credential, database")
-	require.Equal(t, "fault: endpoint scheme \"ftp\" is not https. Correct the setting that it names.", line(found[0]))
+	require.Equal(t, "fault: endpoint scheme \"ftp\" is not https. Correct this setting.", formatFinding(found[0]))
 	require.Empty(t, cosmosstore.Findings(nil))
 
-	bad := func(s *cosmosdb.ContainerSpec) { s.KeyVersion, s.DefaultTTL = 1, 60 }
+	bad := func(s *cosmosdb.ContainerSpec) {
+		s.KeyVersion = 1
+		s.DefaultTTL = 60
+	}
+
 	inBubble(t, setup{unopened: true, container: bad}, func(e *env) {
 		_, err := cosmosstore.Open(e.ctx(), e.options)
 		found := cosmosstore.Findings(err)
@@ -169,5 +195,6 @@ func TestFindingsNameEveryFaultOfAnErrorByItself(t *testing.T) {
 	})
 }
 
-// line is a finding in one line.
-func line(f cosmosstore.Finding) string { return fmt.Sprintf("%v: %s. %s", f.Severity, f.Text, f.Fix) }
+func formatFinding(f cosmosstore.Finding) string {
+	return fmt.Sprintf("%v: %s. %s", f.Severity, f.Text, f.Fix)
+}

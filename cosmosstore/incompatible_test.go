@@ -15,7 +15,7 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-func keyed(path string) func(*cosmosdb.ContainerSpec) {
+func partitionedOn(path string) func(*cosmosdb.ContainerSpec) {
 	return func(s *cosmosdb.ContainerSpec) { s.PartitionKey = []string{path} }
 }
 
@@ -23,8 +23,7 @@ func types(names ...string) func(*cosmosstore.Options) {
 	return func(o *cosmosstore.Options) { o.Types = names }
 }
 
-// replaceContainer deletes the container as a person would, and creates one with another partition
-// key.
+// replaceContainer recreates the container with another partition key.
 func (e *env) replaceContainer(path string) {
 	e.t.Helper()
 	key, err := azcosmos.NewKeyCredential(e.account.Key())
@@ -43,28 +42,33 @@ func (e *env) replaceContainer(path string) {
 	require.NoError(e.t, e.account.CreateContainer(database, spec))
 }
 
-func TestAContainerThatCannotHoldTheTypesIsRefusedAtTheStart(t *testing.T) {
+func TestOpen_ChecksTypes(t *testing.T) {
 	for path, tt := range map[string]struct {
-		types []string
-		says  string
+		types    []string
+		wantText string
 	}{
-		"/id":      {[]string{"order", "line"}, "every document is alone"},
+		"/id":      {[]string{"order", "line"}, "one document per transaction"},
 		"/order":   {[]string{"order"}, `documents of type "order"`},
 		"/line/id": {[]string{"order", "line"}, `documents of type "line"`},
 	} {
 		t.Run(path, func(t *testing.T) {
-			inBubble(t, setup{unopened: true, container: keyed(path), options: types(tt.types...)}, func(e *env) {
+			s := setup{unopened: true, container: partitionedOn(path), options: types(tt.types...)}
+			inBubble(t, s, func(e *env) {
 				_, err := cosmosstore.Open(e.ctx(), e.options)
-				require.ErrorContains(e.t, err, tt.says)
+				require.ErrorContains(e.t, err, tt.wantText)
 				requireAs[*worker.MisconfiguredError](e.t, err)
-				require.Contains(e.t, texts(cosmosstore.Findings(err)), "/pk")
+				require.Contains(e.t, formatFindings(cosmosstore.Findings(err)), "/pk")
 			})
 		})
 	}
 
 	for _, path := range []string{"/id", "/outbox", "/outbox/document"} {
 		t.Run(path+" with an outbox", func(t *testing.T) {
-			inBubble(t, setup{unopened: true, container: keyed(path), options: func(o *cosmosstore.Options) { o.Types, o.Outbox = []string{"order"}, true }}, func(e *env) {
+			s := setup{unopened: true, container: partitionedOn(path), options: func(o *cosmosstore.Options) {
+				o.Types = []string{"order"}
+				o.Outbox = true
+			}}
+			inBubble(t, s, func(e *env) {
 				_, err := cosmosstore.Open(e.ctx(), e.options)
 				require.ErrorContains(e.t, err, "outbox")
 				requireAs[*worker.MisconfiguredError](e.t, err)
@@ -72,21 +76,24 @@ func TestAContainerThatCannotHoldTheTypesIsRefusedAtTheStart(t *testing.T) {
 		})
 	}
 
-	for path, names := range map[string][]string{"/id": {"order"}, "/pk": {"order", "line"}, "/tenant/order": {"order", "line"}} {
+	for path, names := range map[string][]string{
+		"/id":           {"order"},
+		"/pk":           {"order", "line"},
+		"/tenant/order": {"order", "line"},
+	} {
 		t.Run(path+" fits", func(t *testing.T) {
-			inBubble(t, setup{container: keyed(path), options: types(names...)}, func(e *env) {
+			inBubble(t, setup{container: partitionedOn(path), options: types(names...)}, func(e *env) {
 				require.True(e.t, e.commit(commit("1", `{}`)).Created)
 			})
 		})
 	}
 }
 
-// TestAMessageThatDoesNotFitTheContainerHoldsTheStore tells the store no types, so that only
-// messages show what it must hold.
-func TestAMessageThatDoesNotFitTheContainerHoldsTheStore(t *testing.T) {
+// Without Options.Types, the store discovers the incompatibility only from a commit.
+func TestIncompatible_CommitStopsStore(t *testing.T) {
 	for path, parts := range map[string]int{"/id": 2, "/order": 0, "/order/id": 0, "/line": 1, "/line/id": 2} {
 		t.Run(path, func(t *testing.T) {
-			inBubble(t, setup{container: keyed(path)}, func(e *env) {
+			inBubble(t, setup{container: partitionedOn(path)}, func(e *env) {
 				require.NoError(e.t, e.store.Ready(e.ctx()))
 				for range 2 {
 					_, err := e.store.Commit(e.ctx(), commit("1", `{}`, lines(parts)...))
@@ -104,11 +111,13 @@ func TestAMessageThatDoesNotFitTheContainerHoldsTheStore(t *testing.T) {
 	}
 }
 
-// TestAContainerThatIsReplacedByOneThatFitsNoMessageHoldsTheStore replaces the container of a store
-// that is in use, by one whose other key only the service's refusal shows.
-func TestAContainerThatIsReplacedByOneThatFitsNoMessageHoldsTheStore(t *testing.T) {
+// The store learns of the new partition key only from a rejected write.
+func TestIncompatible_RecreatedContainer(t *testing.T) {
 	for _, path := range []string{"/id", "/order", "/line/id", "/tenant", "/type"} {
-		for name, set := range map[string]func(*cosmosstore.Options){"types are known": types("order", "line"), "types are not known": types()} {
+		for name, set := range map[string]func(*cosmosstore.Options){
+			"types are known":     types("order", "line"),
+			"types are not known": types(),
+		} {
 			t.Run(path+", "+name, func(t *testing.T) {
 				inBubble(t, setup{options: set}, func(e *env) {
 					e.commit(commit("1", `{}`, lines(2)...))
@@ -117,7 +126,7 @@ func TestAContainerThatIsReplacedByOneThatFitsNoMessageHoldsTheStore(t *testing.
 					for range 3 {
 						_, err = e.store.Commit(e.ctx(), commit("2", `{}`, lines(2)...))
 						if path == "/tenant" && err == nil {
-							return // the store writes into any member that is nobody's
+							return // any unreserved path works
 						}
 						requireAs[*worker.MisconfiguredError](e.t, err)
 					}
@@ -129,7 +138,7 @@ func TestAContainerThatIsReplacedByOneThatFitsNoMessageHoldsTheStore(t *testing.
 	}
 }
 
-func TestATimeToLiveThatTheContainerIgnoresHoldsTheStoreUntilItIsOn(t *testing.T) {
+func TestIncompatible_UntilTTLIsOn(t *testing.T) {
 	inBubble(t, setup{container: func(s *cosmosdb.ContainerSpec) { s.DefaultTTL = 0 }}, func(e *env) {
 		c := commit("1", `{}`)
 		c.Documents[0].TTL = time.Hour

@@ -21,6 +21,7 @@ func grants(t *testing.T, snapshot, principal string) []string {
 		"7f951dda-4ed3-4680-a7ca-43fe172d538d": "pull",
 		"4633458b-17de-408a-b874-0445c86b69e6": "secrets",
 	}
+
 	scope := regexp.MustCompile(`([\w-]+/[\w-]+)(?:', '|/providers/)Microsoft.Authorization/roleAssignments`)
 
 	var found []string

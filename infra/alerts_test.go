@@ -57,6 +57,7 @@ func workspace(rows []logRow, from, to time.Time) map[string]kql.Table {
 		row["ReplicaName"], row["Reason"] = r.Replica, r.Reason
 		system.Rows = append(system.Rows, row)
 	}
+
 	return map[string]kql.Table{"ContainerAppConsoleLogs": console, "ContainerAppSystemLogs": system}
 }
 
@@ -74,11 +75,16 @@ func logAlerts(t *testing.T) []logAlert {
 		criterion := at(t, r.Properties, "criteria", "allOf", 0)
 		require.Equal(t, "Count", at(t, criterion, "timeAggregation"), r.Name)
 		require.Equal(t, "GreaterThan", at(t, criterion, "operator"), r.Name)
+
 		all = append(all, logAlert{
-			name: strings.TrimPrefix(r.Name, "orderworker-"), query: at(t, criterion, "query").(string), threshold: int(at(t, criterion, "threshold").(float64)),
-			frequency: parseISO(t, r.Properties["evaluationFrequency"].(string)), window: parseISO(t, r.Properties["windowSize"].(string)),
+			name:      strings.TrimPrefix(r.Name, "orderworker-"),
+			query:     at(t, criterion, "query").(string),
+			threshold: int(at(t, criterion, "threshold").(float64)),
+			frequency: parseISO(t, r.Properties["evaluationFrequency"].(string)),
+			window:    parseISO(t, r.Properties["windowSize"].(string)),
 		})
 	}
+
 	require.NotEmpty(t, all)
 	return all
 }
@@ -107,35 +113,43 @@ func fired(t *testing.T, rows []logRow, delay time.Duration) (ever, still []stri
 			still = append(still, a.name)
 		}
 	}
+
 	return ever, still
 }
 
 func TestAlerts_RecordedIncidents(t *testing.T) {
 	simulation.Long(t)
 	tests := map[string]struct{ ever, still []string }{
-		"normal-traffic":                      {},
-		"short-store-outage":                  {ever: []string{"store-outage"}},
-		"short-broker-outage":                 {},
-		"short-store-and-broker-outage":       {ever: []string{"store-outage"}},
-		"store-outage-outlasts-broker-outage": {ever: []string{"not-ready", "store-outage"}, still: []string{"not-ready"}},
-		"crash-during-store-outage":           {ever: []string{"store-outage"}},
-		"replicas-exit-during-broker-outage":  {},
-		"sixty-content-conflicts":             {ever: []string{"content-conflict"}},
-		"one-content-conflict":                {ever: []string{"content-conflict"}},
-		"destination-outage":                  {ever: []string{"outbox-waiting"}},
-		"transient-handler-failures":          {ever: []string{"redelivery"}},
-		"missing-store-permission":            {ever: []string{"not-ready", "store-outage"}, still: []string{"not-ready"}},
+		"normal-traffic":                {},
+		"short-store-outage":            {ever: []string{"store-outage"}},
+		"short-broker-outage":           {},
+		"short-store-and-broker-outage": {ever: []string{"store-outage"}},
+		"store-outage-outlasts-broker-outage": {
+			ever:  []string{"not-ready", "store-outage"},
+			still: []string{"not-ready"},
+		},
+		"crash-during-store-outage":          {ever: []string{"store-outage"}},
+		"replicas-exit-during-broker-outage": {},
+		"sixty-content-conflicts":            {ever: []string{"content-conflict"}},
+		"one-content-conflict":               {ever: []string{"content-conflict"}},
+		"destination-outage":                 {ever: []string{"outbox-waiting"}},
+		"transient-handler-failures":         {ever: []string{"redelivery"}},
+		"missing-store-permission": {
+			ever:  []string{"not-ready", "store-outage"},
+			still: []string{"not-ready"},
+		},
 	}
+
 	recorded, err := filepath.Glob("testdata/incidents/*.jsonl")
 	require.NoError(t, err)
-	require.Len(t, recorded, len(tests), "each recorded incident is tried, and each that is tried is recorded")
+	require.Len(t, recorded, len(tests), "every recorded incident needs exactly one case")
 	for name, want := range tests {
 		t.Run(name, func(t *testing.T) {
-			// Rows arrive some minutes late, and none may be missed for it.
+			// Alerts must tolerate an ingestion delay of several minutes.
 			for _, delay := range []time.Duration{0, 8 * time.Minute} {
 				ever, still := fired(t, incident(t, name), delay)
-				require.ElementsMatch(t, want.ever, ever, "fired, rows being %v late", delay)
-				require.ElementsMatch(t, want.still, still, "still firing, rows being %v late", delay)
+				require.ElementsMatch(t, want.ever, ever, "fired, with ingestion delay %v", delay)
+				require.ElementsMatch(t, want.still, still, "still firing, with ingestion delay %v", delay)
 			}
 		})
 	}
@@ -162,22 +176,28 @@ func TestScalerFailed_ToleratesRolePropagation(t *testing.T) {
 	failing := func(times int) []logRow {
 		var rows []logRow
 		for i := range times {
-			rows = append(rows, logRow{Table: "ContainerAppSystemLogs", TimeGenerated: start.Add(time.Duration(i) * time.Minute),
-				Reason: "KEDAScalerFailed", Log: "error getting service bus entity length: unauthorized"})
+			rows = append(rows, logRow{
+				Table:         "ContainerAppSystemLogs",
+				TimeGenerated: start.Add(time.Duration(i) * time.Minute),
+				Reason:        "KEDAScalerFailed",
+				Log:           "error getting service bus entity length: unauthorized",
+			})
 		}
 		return rows
 	}
+
 	ever, _ := fired(t, failing(3), 0)
-	require.Empty(t, ever, "some failures while a role takes effect")
+	require.Empty(t, ever, "brief failures during role propagation must not fire")
 	ever, still := fired(t, failing(60), 0)
 	require.Equal(t, []string{"scaler-failed"}, ever)
-	require.Equal(t, []string{}, append([]string{}, still...), "it has ended")
+	require.Equal(t, []string{}, append([]string{}, still...), "the alert resolves")
 }
 
 // Without overlap, a row that is ingested late would fall between two evaluations.
 func TestAlerts_WindowsOverlap(t *testing.T) {
 	for snapshot, kinds := range map[string][]string{
-		"standard": {"Microsoft.Insights/metricAlerts", "Microsoft.Insights/scheduledQueryRules"}, "worker": {"Microsoft.Insights/metricAlerts"},
+		"standard": {"Microsoft.Insights/metricAlerts", "Microsoft.Insights/scheduledQueryRules"},
+		"worker":   {"Microsoft.Insights/metricAlerts"},
 	} {
 		for _, kind := range kinds {
 			for _, r := range resources(t, snapshot, kind) {
@@ -185,7 +205,8 @@ func TestAlerts_WindowsOverlap(t *testing.T) {
 				window := parseISO(t, r.Properties["windowSize"].(string))
 				require.GreaterOrEqual(t, window, 3*frequency, r.Name)
 				if mute, ok := r.Properties["muteActionsDuration"].(string); ok {
-					require.LessOrEqual(t, parseISO(t, mute), window-frequency, "%s: what happens while it is muted must be seen afterwards", r.Name)
+					require.LessOrEqual(t, parseISO(t, mute), window-frequency,
+						"%s: events during the mute period must still be reported", r.Name)
 				}
 			}
 		}
@@ -202,7 +223,8 @@ func TestDeadLettersByReason_Counts(t *testing.T) {
 	require.Len(t, found.Rows, 1)
 	require.Equal(t, "ContentConflict", found.Rows[0]["Reason"])
 	require.Equal(t, int64(60), found.Rows[0]["Messages"])
-	require.Equal(t, []string{"Example", "First", "Last", "Messages", "Reason"}, slices.Sorted(maps.Keys(found.Rows[0])))
+	require.Equal(t, []string{"Example", "First", "Last", "Messages", "Reason"},
+		slices.Sorted(maps.Keys(found.Rows[0])))
 }
 
 func TestQueries_AllDeployed(t *testing.T) {
@@ -261,6 +283,7 @@ func TestWorkbook_ChartsLogEntries(t *testing.T) {
 		found, err := kql.Run(item.Content.Query, workspace(rows, time.Time{}, now), now)
 		require.NoError(t, err, item.Content.Title)
 		require.Len(t, found.Rows, 1, item.Content.Title)
+
 		maps.Copy(values, found.Rows[0])
 	}
 

@@ -52,14 +52,17 @@ func at(t *testing.T, value any, path ...any) any {
 			object, ok := value.(map[string]any)
 			require.True(t, ok, "%q in %v", key, value)
 			require.Contains(t, object, key)
+
 			value = object[key]
 		case int:
 			list, ok := value.([]any)
 			require.True(t, ok, "%d in %v", key, value)
 			require.Greater(t, len(list), key)
+
 			value = list[key]
 		}
 	}
+
 	return value
 }
 
@@ -87,7 +90,9 @@ func templates(t *testing.T) []string {
 }
 
 func TestTemplates_UseNoKeys(t *testing.T) {
-	key := regexp.MustCompile(`(?i)listKeys|listConnectionStrings|AccountKey|SharedAccessKey|primarySharedKey|connectionString\s+string|password`)
+	key := regexp.MustCompile(
+		`(?i)listKeys|listConnectionStrings|AccountKey|SharedAccessKey|` +
+			`primarySharedKey|connectionString\s+string|password`)
 	for _, path := range templates(t) {
 		require.Empty(t, key.FindAllString(read(t, path), -1), path)
 	}
@@ -98,6 +103,7 @@ func TestServices_DisableLocalAuth(t *testing.T) {
 		bus := one(t, snapshot, "Microsoft.ServiceBus/namespaces").Properties
 		require.Equal(t, true, bus["disableLocalAuth"], snapshot)
 		require.Equal(t, "1.2", bus["minimumTlsVersion"], snapshot)
+
 		account := one(t, snapshot, "Microsoft.DocumentDB/databaseAccounts").Properties
 		require.Equal(t, true, account["disableLocalAuth"], snapshot)
 		require.Equal(t, true, account["disableKeyBasedMetadataWriteAccess"], snapshot)
@@ -105,7 +111,8 @@ func TestServices_DisableLocalAuth(t *testing.T) {
 		registry := one(t, snapshot, "Microsoft.ContainerRegistry/registries").Properties
 		require.Equal(t, false, registry["adminUserEnabled"], snapshot)
 		require.Equal(t, false, registry["anonymousPullEnabled"], snapshot)
-		require.Equal(t, true, at(t, one(t, snapshot, "Microsoft.OperationalInsights/workspaces").Properties, "features", "disableLocalAuth"), snapshot)
+		require.Equal(t, true, at(t, one(t, snapshot, "Microsoft.OperationalInsights/workspaces").Properties,
+			"features", "disableLocalAuth"), snapshot)
 	}
 }
 
@@ -124,6 +131,7 @@ func TestQueue_MatchesLimits(t *testing.T) {
 		if snapshot == "topic" {
 			continue
 		}
+
 		require.Equal(t, map[string]any{
 			"lockDuration":                        l.LockDuration.ISO8601,
 			"maxDeliveryCount":                    float64(l.MaxDeliveryCount),
@@ -141,22 +149,27 @@ func TestQueue_MatchesLimits(t *testing.T) {
 func TestContainer_KeyTTLAndIndexes(t *testing.T) {
 	l := limits(t).Store
 	for _, snapshot := range mainSnapshots {
-		container := at(t, one(t, snapshot, "Microsoft.DocumentDB/databaseAccounts/sqlDatabases/containers").Properties, "resource")
+		container := at(t, one(t, snapshot, "Microsoft.DocumentDB/databaseAccounts/sqlDatabases/containers").Properties,
+			"resource")
 		require.Equal(t, l.PartitionKeyPath, at(t, container, "partitionKey", "paths", 0), snapshot)
 		require.Len(t, at(t, container, "partitionKey", "paths"), 1, snapshot)
 		require.Equal(t, float64(l.PartitionKeyVersion), at(t, container, "partitionKey", "version"), snapshot)
 		require.Equal(t, float64(l.DefaultTimeToLiveSeconds), at(t, container, "defaultTtl"), snapshot)
-		require.Equal(t, "consistent", at(t, container, "indexingPolicy", "indexingMode"), "time to live needs an index")
+		require.Equal(t, "consistent", at(t, container, "indexingPolicy", "indexingMode"),
+			"time to live needs an index")
+
 		var indexed []any
 		for _, included := range at(t, container, "indexingPolicy", "includedPaths").([]any) {
 			indexed = append(indexed, at(t, included, "path"))
 		}
+
 		want := []any{
 			"/outbox/unsent/?", "/pk/?", "/type/?", "/deadLetterAction/documentId/?", "/deadLetterAction/messageId/?",
 		}
 		if snapshot == "topic" {
 			want = append(want, "/status/?")
 		}
+
 		require.Equal(t, want, indexed, snapshot)
 		require.Equal(t, "/*", at(t, container, "indexingPolicy", "excludedPaths", 0, "path"), snapshot)
 	}
@@ -164,24 +177,29 @@ func TestContainer_KeyTTLAndIndexes(t *testing.T) {
 
 func TestContainer_Throughput(t *testing.T) {
 	options := func(snapshot string) any {
-		return at(t, one(t, snapshot, "Microsoft.DocumentDB/databaseAccounts/sqlDatabases/containers").Properties, "options")
+		return at(t, one(t, snapshot, "Microsoft.DocumentDB/databaseAccounts/sqlDatabases/containers").Properties,
+			"options")
 	}
-	require.Empty(t, options("standard"), "a serverless account refuses any throughput")
+	require.Empty(t, options("standard"), "a serverless account rejects throughput settings")
 	require.Empty(t, options("topic"), "cosmosKeepThroughput must not reset a maximum that Azure raised")
+
 	account := one(t, "production", "Microsoft.DocumentDB/databaseAccounts").Properties
 	require.Equal(t, true, account["enablePerRegionPerPartitionAutoscale"], "the cost model assumes dynamic scaling")
 	require.Equal(t, 4000.0, at(t, options("production"), "autoscaleSettings", "maxThroughput"))
-	require.Equal(t, 1000.0, at(t, options("telemetry"), "autoscaleSettings", "maxThroughput"), "the free tier covers 1000")
+	require.Equal(t, 1000.0, at(t, options("telemetry"), "autoscaleSettings", "maxThroughput"),
+		"the free tier covers 1000")
 }
 
 func TestCosmosRoles_LeastPrivilege(t *testing.T) {
-	const account, items = "Microsoft.DocumentDB/databaseAccounts/", "Microsoft.DocumentDB/databaseAccounts/sqlDatabases/containers/items/"
+	const account = "Microsoft.DocumentDB/databaseAccounts/"
+	const items = account + "sqlDatabases/containers/items/"
 	want := map[string][]any{
 		"orderworker metadata reader": {account + "readMetadata"},
 		"orderworker writer":          {account + "readMetadata", items + "create", items + "read"},
 		"orderworker reviewer": {account + "readMetadata", items + "create", items + "read",
 			account + "sqlDatabases/containers/executeQuery", account + "sqlDatabases/containers/readChangeFeed"},
 	}
+
 	for _, snapshot := range mainSnapshots {
 		got := map[string][]any{}
 		for _, role := range resources(t, snapshot, "Microsoft.DocumentDB/databaseAccounts/sqlRoleDefinitions") {
@@ -198,11 +216,13 @@ func TestCosmosRoles_ContributorWithDestinations(t *testing.T) {
 		wide := 0
 		for _, r := range resources(t, snapshot, "Microsoft.DocumentDB/databaseAccounts/sqlRoleAssignments") {
 			if strings.HasSuffix(r.Properties["roleDefinitionId"].(string), "/00000000-0000-0000-0000-000000000002") {
-				require.Contains(t, r.Properties["scope"], "/colls/", "on the container alone")
+				require.Contains(t, r.Properties["scope"], "/colls/", "scoped to the container")
+
 				wide++
 			}
 		}
-		require.Equal(t, map[string]int{"production": 2, "telemetry": 2}[snapshot], wide, "%s: worker and operator", snapshot)
+		require.Equal(t, map[string]int{"production": 2, "telemetry": 2}[snapshot], wide, "%s: worker and operator",
+			snapshot)
 	}
 }
 
@@ -212,9 +232,11 @@ func TestCosmos_WritesAreSerialized(t *testing.T) {
 	found := declared.FindAllStringSubmatch(read(t, "modules/cosmos.bicep"), -1)
 	require.Len(t, found, 10)
 	require.Empty(t, found[0][2], "the account comes first")
+
 	for i, m := range found[1:] {
 		before := regexp.QuoteMeta(found[i][1])
-		require.Regexp(t, `(?m)^  (parent: `+before+`|dependsOn: \[`+before+`\])$`, m[0], "%s does not wait for %s", m[1], found[i][1])
+		require.Regexp(t, `(?m)^  (parent: `+before+`|dependsOn: \[`+before+`\])$`, m[0], "%s does not wait for %s",
+			m[1], found[i][1])
 	}
 }
 
@@ -231,7 +253,8 @@ func TestLocks_OptIn(t *testing.T) {
 func TestRoleAssignments_HavePrincipalType(t *testing.T) {
 	for _, snapshot := range mainSnapshots {
 		for _, assignment := range resources(t, snapshot, "Microsoft.Authorization/roleAssignments") {
-			require.Contains(t, []any{"ServicePrincipal", "User", "Group"}, assignment.Properties["principalType"], assignment.Name)
+			require.Contains(t, []any{"ServicePrincipal", "User", "Group"}, assignment.Properties["principalType"],
+				assignment.Name)
 			require.NotEmpty(t, assignment.Properties["principalId"], assignment.Name)
 		}
 	}
@@ -245,21 +268,28 @@ func TestRoleAssignments_AreUnique(t *testing.T) {
 			p := r.Properties
 			key := strings.ToLower(p["principalId"].(string) + " " + p["roleDefinitionId"].(string) + " " + r.Name)
 			require.False(t, seen[key], "%s in %s", key, snapshot)
+
 			seen[key] = true
 			if strings.Contains(key, "69a216fc-b8fb-44d8-bc22-1f3c2cd27a39") {
 				senders[snapshot]++
 			}
 		}
 	}
-	require.Equal(t, 2, senders["telemetry"], "the operator, who is named as a producer too, and one producer, who is named twice")
+
+	require.Equal(t, 2, senders["telemetry"], "the operator and one producer, each deduplicated")
 }
 
 func TestPrivateNetworking_DisablesPublicAccess(t *testing.T) {
-	require.Equal(t, "Disabled", one(t, "production", "Microsoft.ServiceBus/namespaces").Properties["publicNetworkAccess"])
-	require.Equal(t, "Disabled", one(t, "production", "Microsoft.DocumentDB/databaseAccounts").Properties["publicNetworkAccess"])
-	require.Equal(t, "Disabled", one(t, "production", "Microsoft.ContainerRegistry/registries").Properties["publicNetworkAccess"])
-	require.Equal(t, "Disabled", one(t, "production", "Microsoft.App/managedEnvironments").Properties["publicNetworkAccess"])
-	require.Equal(t, true, at(t, one(t, "production", "Microsoft.App/managedEnvironments").Properties, "vnetConfiguration", "internal"))
+	require.Equal(t, "Disabled",
+		one(t, "production", "Microsoft.ServiceBus/namespaces").Properties["publicNetworkAccess"])
+	require.Equal(t, "Disabled",
+		one(t, "production", "Microsoft.DocumentDB/databaseAccounts").Properties["publicNetworkAccess"])
+	require.Equal(t, "Disabled",
+		one(t, "production", "Microsoft.ContainerRegistry/registries").Properties["publicNetworkAccess"])
+	require.Equal(t, "Disabled",
+		one(t, "production", "Microsoft.App/managedEnvironments").Properties["publicNetworkAccess"])
+	require.Equal(t, true,
+		at(t, one(t, "production", "Microsoft.App/managedEnvironments").Properties, "vnetConfiguration", "internal"))
 	require.Len(t, resources(t, "production", "Microsoft.Network/privateEndpoints"), 3)
 	require.Len(t, resources(t, "production", "Microsoft.Network/privateDnsZones/virtualNetworkLinks"), 3)
 	require.Empty(t, resources(t, "standard", "Microsoft.Network/privateEndpoints"))
@@ -272,7 +302,8 @@ func TestAPIVersions_AvoidPreviews(t *testing.T) {
 				continue
 			}
 			agent := r.Type == "Microsoft.App/managedEnvironments" && snapshot == "telemetry"
-			require.True(t, agent || r.Type == "Microsoft.Insights/diagnosticSettings", "%s %s in %s", r.Type, r.APIVersion, snapshot)
+			require.True(t, agent || r.Type == "Microsoft.Insights/diagnosticSettings", "%s %s in %s", r.Type,
+				r.APIVersion, snapshot)
 		}
 	}
 }
@@ -283,8 +314,10 @@ func TestSnapshots_CompleteAndPinned(t *testing.T) {
 	var names []string
 	for _, path := range parameters {
 		content := read(t, path)
-		require.NotContains(t, content, "readEnvironmentVariable", "%s: an environment variable changes the snapshot", path)
+		require.NotContains(t, content, "readEnvironmentVariable", "%s: an environment variable changes the snapshot",
+			path)
 		require.FileExists(t, strings.TrimSuffix(path, ".bicepparam")+".snapshot.json")
+
 		names = append(names, strings.TrimSuffix(filepath.Base(path), ".bicepparam"))
 	}
 	require.ElementsMatch(t, slices.Concat(mainSnapshots, workerSnapshots, []string{"existing"}), names)
@@ -296,5 +329,6 @@ func TestTemplates_DoNotUseCurrentTime(t *testing.T) {
 		require.NotContains(t, read(t, path), "utcNow", path)
 	}
 	require.Contains(t, read(t, "main.bicepparam"), "readEnvironmentVariable('ORDERWORKER_BUDGET_START', '')")
-	require.Equal(t, "2026-01-01", at(t, one(t, "production", "Microsoft.Consumption/budgets").Properties, "timePeriod", "startDate"))
+	require.Equal(t, "2026-01-01",
+		at(t, one(t, "production", "Microsoft.Consumption/budgets").Properties, "timePeriod", "startDate"))
 }

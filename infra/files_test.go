@@ -21,14 +21,17 @@ func TestParameters_HaveDefaults(t *testing.T) {
 	for _, path := range []string{"main.bicep", "resources.bicep"} {
 		found := parameter.FindAllStringSubmatch(read(t, path), -1)
 		require.NotEmpty(t, found, path)
+
 		for _, m := range found {
 			require.Equal(t, "=", m[2], "%s: %s has no default", path, m[1])
 		}
 	}
+
 	for _, path := range []string{"main.bicepparam", "worker.bicepparam"} {
 		content := read(t, path)
 		require.Equal(t, strings.Count(content, "readEnvironmentVariable("),
-			len(regexp.MustCompile(`readEnvironmentVariable\(\s*'\w+',`).FindAllString(content, -1)), "%s: a variable without a default", path)
+			len(regexp.MustCompile(`readEnvironmentVariable\(\s*'\w+',`).FindAllString(content, -1)),
+			"%s: a variable without a default", path)
 	}
 }
 
@@ -36,7 +39,10 @@ func TestParameters_HaveDefaults(t *testing.T) {
 func TestNames_AreValidated(t *testing.T) {
 	content := read(t, "names.bicep")
 	require.Contains(t, content, "filter(['_', '.', '(', ')', ' ', '--'], each => contains(name, each))")
-	for _, name := range []string{"resourceGroup: 'rg-${checked('program', programName)}", "managedEnvironment: 'cae-${programName}", "workspace: 'log-${programName}"} {
+	for _, name := range []string{
+		"resourceGroup: 'rg-${checked('program', programName)}", "managedEnvironment: 'cae-${programName}",
+		"workspace: 'log-${programName}",
+	} {
 		require.Contains(t, content, name+"-${checked('environment', environmentName)}'")
 	}
 }
@@ -53,7 +59,8 @@ func TestMain_ForwardsParameters(t *testing.T) {
 	parameter := regexp.MustCompile(`(?m)^param (\w+) `)
 	content := read(t, "main.bicep")
 	for _, m := range parameter.FindAllStringSubmatch(read(t, "resources.bicep"), -1) {
-		require.Contains(t, content, "\n    "+m[1]+": "+m[1]+"\n", "resources.bicep has a parameter that main.bicep does not hand over")
+		require.Contains(t, content, "\n    "+m[1]+": "+m[1]+"\n",
+			"resources.bicep has a parameter that main.bicep does not pass")
 	}
 }
 
@@ -69,13 +76,16 @@ func TestDeployPage_CoversVariables(t *testing.T) {
 	page := read(t, "../docs/deploy.md")
 	used := map[string]bool{}
 	for _, path := range []string{"main.bicepparam", "worker.bicepparam"} {
-		for _, m := range regexp.MustCompile(`readEnvironmentVariable\(\s*'(\w+)'`).FindAllStringSubmatch(read(t, path), -1) {
+		for _, m := range regexp.MustCompile(`readEnvironmentVariable\(\s*'(\w+)'`).FindAllStringSubmatch(read(t, path),
+			-1) {
 			used[m[1]] = true
 			output := strings.Contains(read(t, "main.bicep"), "output "+m[1]+" ")
 			require.True(t, output || strings.Contains(page, m[1]), "%s: the page does not name %s", path, m[1])
 		}
 	}
-	for _, name := range regexp.MustCompile(`ORDERWORKER_[A-Z_]*[A-Z]`).FindAllString(page+read(t, "../docs/operations.md"), -1) {
+
+	for _, name := range regexp.MustCompile(`ORDERWORKER_[A-Z_]*[A-Z]`).FindAllString(page+
+		read(t, "../docs/operations.md"), -1) {
 		require.True(t, used[name], "a page names %s, which no template reads", name)
 	}
 }
@@ -83,8 +93,10 @@ func TestDeployPage_CoversVariables(t *testing.T) {
 // With az, the app is often deployed from another shell, with only the outputs to go by.
 func TestMain_OutputsWorkerParameters(t *testing.T) {
 	outputs := read(t, "main.bicep")
-	found := regexp.MustCompile(`readEnvironmentVariable\('((?:SERVICEBUS|COSMOS)_\w+)'`).FindAllStringSubmatch(read(t, "worker.bicepparam"), -1)
+	found := regexp.MustCompile(`readEnvironmentVariable\('((?:SERVICEBUS|COSMOS)_\w+)'`).FindAllStringSubmatch(read(t,
+		"worker.bicepparam"), -1)
 	require.NotEmpty(t, found)
+
 	for _, m := range found {
 		require.Contains(t, outputs, "\noutput "+m[1]+" string = ")
 	}
@@ -96,18 +108,19 @@ func TestAzd_FindsServiceTemplate(t *testing.T) {
 	require.NotNil(t, service)
 	require.FileExists(t, service[1]+".bicep")
 	require.FileExists(t, service[1]+".bicepparam")
-	require.Contains(t, read(t, service[1]+".bicepparam"), "SERVICE_"+strings.ToUpper(service[1])+"_IMAGE_NAME", "azd names the pushed image so")
-	require.NoFileExists(t, "main.parameters.json", "azd takes main.bicepparam; two would differ one day")
+	require.Contains(t, read(t, service[1]+".bicepparam"), "SERVICE_"+strings.ToUpper(service[1])+"_IMAGE_NAME",
+		"azd sets this variable to the pushed image")
+	require.NoFileExists(t, "main.parameters.json", "it would drift from main.bicepparam")
 }
 
-// Only Go is needed for the tests; the race detector needs a C compiler besides.
+// The tests must run without a C compiler, which the race detector needs.
 func TestMakefile_WorksWithoutCgo(t *testing.T) {
 	for cgo, want := range map[string]string{"0": "go test -shuffle=on", "1": "go test -race -shuffle=on"} {
 		c := exec.Command("make", "-n", "-C", "..", "test", "GO=go")
 		c.Env = append(os.Environ(), "CGO_ENABLED="+cgo, "MAKEFLAGS=")
 		said, err := c.CombinedOutput()
 		if errors.Is(err, exec.ErrNotFound) {
-			t.Skip("there is no make here")
+			t.Skip("make is not installed")
 		}
 		require.NoError(t, err, string(said))
 		require.Contains(t, strings.Join(strings.Fields(string(said)), " "), want)
@@ -115,8 +128,11 @@ func TestMakefile_WorksWithoutCgo(t *testing.T) {
 }
 
 func TestWorker_RejectsPlaceholderImage(t *testing.T) {
-	fallback := regexp.MustCompile(`readEnvironmentVariable\('SERVICE_WORKER_IMAGE_NAME', '([^']+)'\)`).FindStringSubmatch(read(t, "worker.bicepparam"))
+	fallback := regexp.MustCompile(
+		`readEnvironmentVariable\('SERVICE_WORKER_IMAGE_NAME', '([^']+)'\)`).FindStringSubmatch(read(t,
+		"worker.bicepparam"))
 	require.NotNil(t, fallback)
+
 	content := read(t, "worker.bicep")
 	require.Contains(t, content, "var chosenImage = image == '"+fallback[1]+"'\n  ? fail(")
 	require.Len(t, regexp.MustCompile(`(?m)^ +image: (\w+)$`).FindAllString(content, -1), 1)
@@ -128,28 +144,32 @@ func TestDockerfile_NeedsNoBuildKit(t *testing.T) {
 	for _, bad := range []string{"--mount", "# syntax", "<<", "apt-get"} {
 		require.NotContains(t, content, bad)
 	}
+
 	l := limits(t)
 	require.Contains(t, content, "\nFROM scratch\n")
 	require.Contains(t, content, "\nUSER 65532:65532\n")
 	require.Contains(t, content, "\nENTRYPOINT [\"/worker\"]\n", "a shell would swallow SIGTERM")
 	require.Contains(t, content, `CMD ["/worker", "healthcheck"]`)
-	require.Contains(t, content, "\nARG PACKAGE=./cmd/orderworker\n", "another program is built by an argument")
+	require.Contains(t, content, "\nARG PACKAGE=./cmd/orderworker\n", "a build argument selects the program")
 	require.Contains(t, content, "CGO_ENABLED=0")
 	require.Contains(t, content, "GOMEMLIMIT="+l.Sizes["small"].GoMemoryLimit)
 	require.Contains(t, content, "\nEXPOSE "+strconv.Itoa(l.Worker.HealthPort)+"\n")
 	require.Contains(t, content, "WORKER_HEALTH_ADDRESS=:"+strconv.Itoa(l.Worker.HealthPort))
-	require.NotRegexp(t, `(?m)^ARG (TARGET|BUILD)\w+=`, content, "BuildKit takes such a default instead of the platform")
+	require.NotRegexp(t, `(?m)^ARG (TARGET|BUILD)\w+=`, content, "a default would override BuildKit's platform")
 
 	version := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(read(t, "../go.mod"))
 	require.NotNil(t, version)
-	require.Regexp(t, `(?m)^FROM \S+ docker\.io/library/golang:`+regexp.QuoteMeta(version[1])+`\.\d+-bookworm@sha256:[0-9a-f]{64} AS build$`, content)
+	require.Regexp(t, `(?m)^FROM \S+ docker\.io/library/golang:`+regexp.QuoteMeta(version[1])+
+		`\.\d+-bookworm@sha256:[0-9a-f]{64} AS build$`, content)
 }
 
 // ACR Tasks parses FROM lines itself and supports no flags in them.
 func TestDockerfile_FitsACRTasks(t *testing.T) {
-	command := regexp.MustCompile(`(?m)^sed 's/(\^FROM [^/]+)/FROM /' Dockerfile > Dockerfile\.acr\naz acr build .* -f Dockerfile\.acr .*$`)
+	command := regexp.MustCompile(
+		`(?m)^sed 's/(\^FROM [^/]+)/FROM /' Dockerfile > Dockerfile\.acr\naz acr build .* -f Dockerfile\.acr .*$`)
 	m := command.FindStringSubmatch(read(t, "../docs/deploy.md"))
 	require.NotNil(t, m)
+
 	content := regexp.MustCompile("(?m)"+m[1]).ReplaceAllString(read(t, "../Dockerfile"), "FROM ")
 	from := regexp.MustCompile(`(?m)^FROM .*$`).FindAllString(content, -1)
 	require.Len(t, from, 2)
@@ -177,11 +197,12 @@ func emulatorQueues(t *testing.T) []emulatorQueue {
 			Logging struct{ Type string }
 		}
 	}
+
 	require.NoError(t, json.Unmarshal([]byte(read(t, "../testenv/config.json")), &config))
-	require.Len(t, config.UserConfig.Namespaces, 1, "the emulator takes one namespace")
+	require.Len(t, config.UserConfig.Namespaces, 1, "the emulator supports one namespace")
 	namespace := config.UserConfig.Namespaces[0]
-	require.Equal(t, "sbemulatorns", namespace.Name, "the only name that the emulator takes")
-	require.NotNil(t, namespace.Topics, "the emulator wants the list even when it is empty")
+	require.Equal(t, "sbemulatorns", namespace.Name, "the only name that the emulator accepts")
+	require.NotNil(t, namespace.Topics, "the emulator requires the list even when it is empty")
 	require.Contains(t, []string{"File", "Console", "File,Console", "Console,File"}, config.UserConfig.Logging.Type)
 	return namespace.Queues
 }
@@ -189,7 +210,9 @@ func emulatorQueues(t *testing.T) []emulatorQueue {
 func TestEmulatorConfig_MatchesTemplates(t *testing.T) {
 	l := limits(t)
 	queues := emulatorQueues(t)
-	i := slices.IndexFunc(queues, func(q emulatorQueue) bool { return q.Name == environment(t, "worker")["SERVICEBUS_QUEUE"] })
+	i := slices.IndexFunc(queues, func(q emulatorQueue) bool {
+		return q.Name == environment(t, "worker")["SERVICEBUS_QUEUE"]
+	})
 	require.GreaterOrEqual(t, i, 0)
 	require.Equal(t, map[string]any{
 		"LockDuration":                        l.Queue.LockDuration.ISO8601,
@@ -223,6 +246,7 @@ func TestCompose_ListensOnLoopback(t *testing.T) {
 	require.Contains(t, content, "${SERVICEBUS_CONFIG:-./config.json}:/ServiceBus_Emulator/ConfigFiles/Config.json:ro")
 	ports := regexp.MustCompile(`(?m)^      - "([\d.:]+)"$`).FindAllStringSubmatch(content, -1)
 	require.NotEmpty(t, ports)
+
 	for _, m := range ports {
 		require.True(t, strings.HasPrefix(m[1], "127.0.0.1:"), "%s: the emulators have well-known keys", m[1])
 	}
@@ -236,8 +260,9 @@ func TestAlertsPage_CoversEveryAlert(t *testing.T) {
 	}
 	rules = append(rules, one(t, "worker", "Microsoft.Insights/metricAlerts"))
 	require.Greater(t, len(rules), 5)
+
 	for _, rule := range rules {
-		require.True(t, strings.Contains(page, "\n## `"+rule.Name+"`"), "the page does not say what to do about %s", rule.Name)
+		require.True(t, strings.Contains(page, "\n## `"+rule.Name+"`"), "no runbook entry for %s", rule.Name)
 	}
 }
 

@@ -32,20 +32,23 @@ func TestLimits_AreConsistent(t *testing.T) {
 	drain := time.Duration(l.Worker.DrainTimeoutSeconds) * time.Second
 	grace := time.Duration(l.Worker.TerminationGraceSeconds) * time.Second
 
-	require.Less(t, drain+5*time.Second, grace, "a replica that drains to the end must still have time to abandon the rest and close")
-	require.Less(t, drain, lock, "what is in work when a drain begins must not outlive its lock")
+	require.Less(t, drain+5*time.Second, grace, "a full drain must leave time to abandon messages and close")
+	require.Less(t, drain, lock, "in-flight messages must not outlive their locks during a drain")
 	require.LessOrEqual(t, lock, 5*time.Minute, "the longest lock that Service Bus allows")
-	require.Less(t, time.Duration(l.Queue.MaxDeliveryCount)*lock, ttl, "deliveries end long before the message does")
-	require.LessOrEqual(t, l.Queue.DuplicateDetectionWindow.Value(), 7*24*time.Hour, "the longest window that Service Bus allows")
+	require.Less(t, time.Duration(l.Queue.MaxDeliveryCount)*lock, ttl,
+		"deliveries must be exhausted before the message expires")
+	require.LessOrEqual(t, l.Queue.DuplicateDetectionWindow.Value(), 7*24*time.Hour,
+		"the longest window that Service Bus allows")
 
-	remembered := time.Duration(l.Queue.MaxDeliveryCount)*lock + ttl + l.Store.ReviewWindow.Value() + l.Queue.DuplicateDetectionWindow.Value()
+	remembered := time.Duration(l.Queue.MaxDeliveryCount)*lock + ttl + l.Store.ReviewWindow.Value() +
+		l.Queue.DuplicateDetectionWindow.Value()
 	require.Greater(t, l.Store.InboxRecordRetention.Value(), remembered,
-		"an inbox record must outlive every way in which its message can come back: deliveries, time to live, review, a sender's retry")
-	require.Equal(t, -1, l.Store.DefaultTimeToLiveSeconds, "orders are business data: only an item's own time to live counts")
+		"an inbox record must outlive redelivery, message TTL, review and sender retries")
+	require.Equal(t, -1, l.Store.DefaultTimeToLiveSeconds, "orders must expire only through a per-item TTL")
 	require.Equal(t, 2, l.Store.PartitionKeyVersion, "version 1 hashes 101 bytes of a key only")
 
 	require.Less(t, l.Scale.MinReplicas, l.Scale.MaxReplicas)
-	require.Greater(t, l.Scale.MessagesPerReplica, l.Worker.Concurrency, "a replica that cannot fill its slots is one too many")
+	require.Greater(t, l.Scale.MessagesPerReplica, l.Worker.Concurrency, "each replica must be able to fill its slots")
 }
 
 func TestLimits_MemoryHeadroom(t *testing.T) {
@@ -54,15 +57,17 @@ func TestLimits_MemoryHeadroom(t *testing.T) {
 		require.InDelta(t, 0.8, share, 0.05, name)
 		cpu, err := strconv.ParseFloat(size.CPU, 64)
 		require.NoError(t, err, name)
-		require.InDelta(t, cpu*2*1024, megabytes(t, size.Memory), 0.1, "%s: Container Apps takes 2 GiB for each core", name)
+		require.InDelta(t, cpu*2*1024, megabytes(t, size.Memory), 0.1, "%s: Container Apps requires 2 GiB per core",
+			name)
 	}
 }
 
-// parseISO reads the ISO 8601 durations that Azure takes: days, hours, minutes and seconds.
+// parseISO parses an ISO 8601 duration in days, hours, minutes and seconds.
 func parseISO(t *testing.T, text string) time.Duration {
 	t.Helper()
 	m := regexp.MustCompile(`^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+)S)?)?$`).FindStringSubmatch(text)
 	require.NotNil(t, m, "%q is not a duration", text)
+
 	var total time.Duration
 	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
 		if m[i+1] == "" {
@@ -72,6 +77,7 @@ func parseISO(t *testing.T, text string) time.Duration {
 		require.NoError(t, err)
 		total += time.Duration(n) * unit
 	}
+
 	return total
 }
 

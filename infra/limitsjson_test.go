@@ -30,19 +30,19 @@ type queueLimits struct {
 	MaxSizeMegabytes         int      `json:"maxSizeMegabytes"`
 }
 
-// storeLimits holds the settings of the Cosmos DB container, and how long a key must be remembered.
+// storeLimits holds the container settings and the deduplication window.
 type storeLimits struct {
 	PartitionKeyPath    string `json:"partitionKeyPath"`
 	PartitionKeyVersion int    `json:"partitionKeyVersion"`
-	// DefaultTimeToLiveSeconds is -1: nothing expires unless an item says so.
+	// DefaultTimeToLiveSeconds is -1, so only items with a TTL expire.
 	DefaultTimeToLiveSeconds int `json:"defaultTimeToLiveSeconds"`
-	// InboxRecordRetention is how long an inbox record is kept, where there is one.
+	// InboxRecordRetention is the TTL of separate inbox records.
 	InboxRecordRetention duration `json:"inboxRecordRetention"`
 	// ReviewWindow is how long after its arrival a dead letter may still be reprocessed.
 	ReviewWindow duration `json:"reviewWindow"`
 }
 
-// workerLimits holds the settings of the process and of the probes that watch it.
+// workerLimits holds the process and probe settings.
 type workerLimits struct {
 	Concurrency             int    `json:"concurrency"`
 	DrainTimeoutSeconds     int    `json:"drainTimeoutSeconds"`
@@ -62,14 +62,14 @@ type scaleLimits struct {
 	CooldownSeconds        int `json:"cooldownSeconds"`
 }
 
-// sizeLimits is the CPU and memory of a replica, and the bound that the Go runtime is given on its memory.
+// sizeLimits holds a replica's CPU, memory and GOMEMLIMIT.
 type sizeLimits struct {
 	CPU           string `json:"cpu"`
 	Memory        string `json:"memory"`
 	GoMemoryLimit string `json:"goMemoryLimit"`
 }
 
-// emulatorLimits holds the settings of the queue that the official emulator cannot take from queueLimits.
+// emulatorLimits overrides the queueLimits that the official emulator does not support.
 type emulatorLimits struct {
 	MessageTimeToLive        duration `json:"messageTimeToLive"`
 	DuplicateDetectionWindow duration `json:"duplicateDetectionWindow"`
@@ -83,7 +83,7 @@ type duration struct {
 	Seconds int64 `json:"seconds"`
 }
 
-// Value returns the duration as Go's own.
+// Value converts d to a [time.Duration].
 func (d duration) Value() time.Duration { return time.Duration(d.Seconds) * time.Second }
 
 // limits reads limits.json and rejects unknown fields.

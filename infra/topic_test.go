@@ -18,6 +18,7 @@ func TestTopic_MatchesLimits(t *testing.T) {
 		"enablePartitioning":                  false,
 		"maxSizeInMegabytes":                  float64(l.MaxSizeMegabytes),
 	}, one(t, "topic", "Microsoft.ServiceBus/namespaces/topics").Properties)
+
 	var names []string
 	for _, r := range resources(t, "topic", "Microsoft.ServiceBus/namespaces/topics/subscriptions") {
 		names = append(names, r.Name)
@@ -30,8 +31,9 @@ func TestTopic_MatchesLimits(t *testing.T) {
 			"requiresSession":                           true,
 		}, r.Properties, r.Name)
 	}
+
 	require.Len(t, names, 2, "one for each consumer")
-	require.Empty(t, resources(t, "topic", "Microsoft.ServiceBus/namespaces/queues"), "nobody would read it")
+	require.Empty(t, resources(t, "topic", "Microsoft.ServiceBus/namespaces/queues"), "a queue would have no consumer")
 }
 
 // A role on the topic would expose other consumers' subscriptions.
@@ -44,6 +46,7 @@ func TestTopic_RolesOnSubscriptionsOnly(t *testing.T) {
 			continue
 		}
 		require.Contains(t, r.ID, "/topics/order-events/subscriptions/")
+
 		for id, identity := range map[string]string{receiver: "workerPrincipalId", owner: "platformPrincipalId"} {
 			if strings.HasSuffix(role, id) {
 				require.Contains(t, principal, identity)
@@ -51,20 +54,24 @@ func TestTopic_RolesOnSubscriptionsOnly(t *testing.T) {
 			}
 		}
 	}
+
 	require.Equal(t, map[string]int{receiver: 2, owner: 2}, granted)
 }
 
 func TestTopic_ScalesBySubscription(t *testing.T) {
 	got := environment(t, "worker-subscription")
-	require.NotContains(t, got, "SERVICEBUS_QUEUE", "the worker refuses both")
+	require.NotContains(t, got, "SERVICEBUS_QUEUE", "the worker rejects a queue together with a topic")
 	require.Equal(t, "true", got["SERVICEBUS_SESSIONS"])
-	rule := at(t, app(t, "worker-subscription").Properties, "template", "scale", "rules", 0, "custom", "metadata").(map[string]any)
-	require.NotContains(t, rule, "queueName", "the scaler refuses both")
+	rule := at(t, app(t, "worker-subscription").Properties, "template", "scale", "rules", 0, "custom",
+		"metadata").(map[string]any)
+	require.NotContains(t, rule, "queueName", "the scaler rejects a queue together with a topic")
 	require.Equal(t, got["SERVICEBUS_TOPIC"], rule["topicName"])
 	require.Equal(t, got["SERVICEBUS_SUBSCRIPTION"], rule["subscriptionName"])
+
 	subscriptions := resources(t, "topic", "Microsoft.ServiceBus/namespaces/topics/subscriptions")
-	require.Equal(t, subscriptions[1].Name, fmt.Sprint(rule["namespace"], "/", rule["topicName"], "/", rule["subscriptionName"]),
-		"the scaler asks for what main.bicep makes, in the namespace of another program")
+	require.Equal(t, subscriptions[1].Name,
+		fmt.Sprint(rule["namespace"], "/", rule["topicName"], "/", rule["subscriptionName"]),
+		"the scaler must watch the subscription in the host program's namespace")
 }
 
 func TestTopic_AlertsCoverAllConsumers(t *testing.T) {
@@ -75,10 +82,12 @@ func TestTopic_AlertsCoverAllConsumers(t *testing.T) {
 			}
 		}
 	}
+
 	consumer := app(t, "worker-subscription").Name
 	for _, r := range resources(t, "topic", "Microsoft.Insights/scheduledQueryRules") {
 		query := at(t, r.Properties, "criteria", "allOf", 0, "query").(string)
 		require.NotContains(t, query, "{app}", r.Name)
-		require.Equal(t, strings.Count(query, "ContainerAppName"), strings.Count(query, "ContainerAppName in ('ca-billing', '"+consumer+"')"), r.Name)
+		require.Equal(t, strings.Count(query, "ContainerAppName"),
+			strings.Count(query, "ContainerAppName in ('ca-billing', '"+consumer+"')"), r.Name)
 	}
 }

@@ -29,12 +29,13 @@ func isReviewApp(r resource) bool {
 	return strings.HasSuffix(r.Name, "-review")
 }
 
-// environment returns the variables that a snapshot gives to a container. A secret is given as its name.
+// environment returns a container's variables in a snapshot. A secret appears as its name.
 func environment(t *testing.T, snapshot string) map[string]string {
 	t.Helper()
 	variables := map[string]string{}
 	list, ok := at(t, app(t, snapshot).Properties, "template", "containers", 0, "env").([]any)
 	require.True(t, ok, "the variables of %s are not known before a deployment", snapshot)
+
 	for _, each := range list {
 		variable := each.(map[string]any)
 		value, _ := variable["value"].(string)
@@ -42,19 +43,22 @@ func environment(t *testing.T, snapshot string) map[string]string {
 			value = secret
 		}
 		name := variable["name"].(string)
-		require.NotContains(t, variables, name, "given twice")
+		require.NotContains(t, variables, name, "duplicate variable")
 		require.NotEmpty(t, value, name)
+
 		variables[name] = value
 	}
+
 	return variables
 }
 
-// eachNode calls visit for every node of the Go files of a folder, tests left out.
+// eachNode visits every AST node in a directory's non-test Go files.
 func eachNode(t *testing.T, folder string, visit func(ast.Node)) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(folder, "*.go"))
 	require.NoError(t, err)
 	require.NotEmpty(t, paths, "%s has no Go files", folder)
+
 	for _, path := range paths {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
@@ -78,7 +82,7 @@ func text(n ast.Node) (string, bool) {
 	return value, err == nil
 }
 
-// literals returns the string literals of the Go files of a folder.
+// literals returns the string literals in a directory's Go files.
 func literals(t *testing.T, folder string) []string {
 	t.Helper()
 	var found []string
@@ -117,7 +121,7 @@ func TestApp_SetsKnownVariables(t *testing.T) {
 			if slices.Contains(platformVariables, name) {
 				continue
 			}
-			require.Contains(t, known, name, "%s: the worker refuses a variable that it does not know", snapshot)
+			require.Contains(t, known, name, "%s: the worker rejects unknown variables", snapshot)
 		}
 	}
 }
@@ -136,15 +140,17 @@ func TestApp_MatchesLimits(t *testing.T) {
 		require.NoError(t, err, name)
 		require.Equal(t, want, value, name)
 	}
+
 	require.Equal(t, strconv.Itoa(l.Queue.MaxDeliveryCount), got["WORKER_MAX_DELIVERY_COUNT"])
 	require.Equal(t, strconv.Itoa(l.Worker.Concurrency), got["WORKER_CONCURRENCY"])
 	require.Equal(t, ":"+strconv.Itoa(l.Worker.HealthPort), got["WORKER_HEALTH_ADDRESS"])
 	require.Equal(t, l.Sizes["small"].GoMemoryLimit, got["GOMEMLIMIT"])
-	require.NotContains(t, got, "WORKER_INBOX_RECORD", "the documents decide unless asked otherwise")
+	require.NotContains(t, got, "WORKER_INBOX_RECORD", "separate inbox records are off by default")
 
 	recorded := environment(t, "worker-production")
 	require.Equal(t, "true", recorded["WORKER_INBOX_RECORD"])
-	require.Equal(t, strconv.FormatInt(l.Store.InboxRecordRetention.Seconds, 10)+"s", recorded["WORKER_INBOX_RECORD_TTL"])
+	require.Equal(t, strconv.FormatInt(l.Store.InboxRecordRetention.Seconds, 10)+"s",
+		recorded["WORKER_INBOX_RECORD_TTL"])
 }
 
 // The CLI needs the worker's consumer and key settings to find its records.
@@ -156,7 +162,7 @@ func TestDeployPage_ExportsEverySetting(t *testing.T) {
 		require.Regexp(t, taken, name)
 	}
 	for _, name := range platformVariables {
-		require.NotRegexp(t, taken, name, "on a desk there is no managed identity")
+		require.NotRegexp(t, taken, name, "a workstation has no managed identity")
 	}
 	require.Contains(t, read(t, "../docs/operations.md"), "(deploy.md#first-minutes)")
 }
@@ -174,9 +180,11 @@ func TestDefaults_MatchLimits(t *testing.T) {
 		require.NoError(t, err, "%s: %q", name, known[name])
 		require.Equal(t, want, value, name)
 	}
+
 	require.Equal(t, strconv.Itoa(l.Queue.MaxDeliveryCount), known["WORKER_MAX_DELIVERY_COUNT"])
 	require.Equal(t, strconv.Itoa(l.Worker.Concurrency), known["WORKER_CONCURRENCY"])
-	require.True(t, strings.HasSuffix(known["WORKER_HEALTH_ADDRESS"], ":"+strconv.Itoa(l.Worker.HealthPort)), known["WORKER_HEALTH_ADDRESS"])
+	require.True(t, strings.HasSuffix(known["WORKER_HEALTH_ADDRESS"], ":"+strconv.Itoa(l.Worker.HealthPort)),
+		known["WORKER_HEALTH_ADDRESS"])
 }
 
 func TestOutputs_AreKnownVariables(t *testing.T) {
@@ -188,13 +196,15 @@ func TestOutputs_AreKnownVariables(t *testing.T) {
 		}
 		return found
 	}
+
 	known := slices.Collect(maps.Keys(settings(t)))
 	for _, name := range names("resources.bicep") {
 		if !strings.HasPrefix(name, "AZURE_") {
 			require.Contains(t, known, name)
 		}
 	}
-	require.NotContains(t, names("main.bicep"), "AZURE_CLIENT_ID", "it would make a run on a desk look for a managed identity")
+
+	require.NotContains(t, names("main.bicep"), "AZURE_CLIENT_ID", "local commands would try a managed identity")
 	require.Contains(t, names("main.bicep"), "AZURE_CONTAINER_REGISTRY_ENDPOINT", "azd pushes there")
 	require.ElementsMatch(t, names("resources.bicep"), names("main.bicep"))
 	for _, name := range []string{"AZURE_RESOURCE_GROUP", "AZURE_LOCATION", "AZURE_ENV_NAME"} {
@@ -207,14 +217,21 @@ func TestProbes_UseServedPaths(t *testing.T) {
 	served := literals(t, "../worker")
 	require.Contains(t, served, "GET "+l.LivenessPath)
 	require.Contains(t, served, "GET "+l.ReadinessPath)
-	want := map[string]string{"Startup": l.LivenessPath, "Liveness": l.LivenessPath, "Readiness": l.ReadinessPath + "?latch"}
+
+	want := map[string]string{
+		"Startup":   l.LivenessPath,
+		"Liveness":  l.LivenessPath,
+		"Readiness": l.ReadinessPath + "?latch",
+	}
+
 	for _, snapshot := range workerSnapshots {
 		got := map[string]string{}
 		for _, probe := range at(t, app(t, snapshot).Properties, "template", "containers", 0, "probes").([]any) {
 			got[at(t, probe, "type").(string)] = at(t, probe, "httpGet", "path").(string)
 			require.Equal(t, float64(l.HealthPort), at(t, probe, "httpGet", "port"))
-			require.LessOrEqual(t, at(t, probe, "failureThreshold"), 10.0, "the most that Container Apps takes")
-			require.GreaterOrEqual(t, at(t, probe, "timeoutSeconds"), 10.0, "a quarter of a core may be busy for seconds with bodies of megabytes")
+			require.LessOrEqual(t, at(t, probe, "failureThreshold"), 10.0, "the Container Apps maximum")
+			require.GreaterOrEqual(t, at(t, probe, "timeoutSeconds"), 10.0,
+				"large bodies can occupy a quarter core for seconds")
 		}
 		require.Equal(t, want, got, snapshot)
 	}
@@ -222,15 +239,17 @@ func TestProbes_UseServedPaths(t *testing.T) {
 
 // Health is served only after the store is opened, which can take until its timeout.
 func TestStartupProbe_OutlastsStoreOpen(t *testing.T) {
-	m := regexp.MustCompile(`const openTimeout = (\d+) \* time\.Second`).FindStringSubmatch(read(t, "../worker/app/connect.go"))
+	m := regexp.MustCompile(`const openTimeout = (\d+) \* time\.Second`).FindStringSubmatch(read(t,
+		"../worker/app/connect.go"))
 	require.NotNil(t, m)
+
 	look, err := strconv.ParseFloat(m[1], 64)
 	require.NoError(t, err)
 	for _, snapshot := range workerSnapshots {
 		for _, probe := range at(t, app(t, snapshot).Properties, "template", "containers", 0, "probes").([]any) {
 			if at(t, probe, "type") == "Startup" {
 				patience := at(t, probe, "periodSeconds").(float64) * at(t, probe, "failureThreshold").(float64)
-				require.GreaterOrEqual(t, patience, look+4, "a process needs time to start besides, on a quarter of a core")
+				require.GreaterOrEqual(t, patience, look+4, "allow for process startup on a quarter core")
 			}
 		}
 	}
@@ -243,11 +262,13 @@ func TestNames_FollowProgram(t *testing.T) {
 	require.Equal(t, "payments", got["COSMOS_CONTAINER"])
 	require.Equal(t, "payments", got["OTEL_SERVICE_NAME"])
 	require.Equal(t, "ca-payments", app(t, "worker-production").Name)
+
 	for _, snapshot := range []string{"worker-production", "telemetry"} {
 		for _, r := range resources(t, snapshot, "") {
 			require.NotContains(t, r.Name, "orderworker", r.Type)
 		}
 	}
+
 	database := one(t, "telemetry", "Microsoft.DocumentDB/databaseAccounts/sqlDatabases")
 	require.Equal(t, "ledger", at(t, database.Properties, "resource", "id"))
 	for _, path := range templates(t) {
@@ -261,22 +282,30 @@ func TestNames_FollowProgram(t *testing.T) {
 func TestApp_GracePeriod(t *testing.T) {
 	for _, snapshot := range workerSnapshots {
 		template := at(t, app(t, snapshot).Properties, "template")
-		require.Equal(t, float64(limits(t).Worker.TerminationGraceSeconds), at(t, template, "terminationGracePeriodSeconds"), snapshot)
+		require.Equal(t, float64(limits(t).Worker.TerminationGraceSeconds),
+			at(t, template, "terminationGracePeriodSeconds"), snapshot)
 	}
 }
 
 func TestApp_SingleRevisionWithoutIngress(t *testing.T) {
 	for _, snapshot := range workerSnapshots {
 		configuration := at(t, app(t, snapshot).Properties, "configuration").(map[string]any)
-		require.Equal(t, "Single", configuration["activeRevisionsMode"], "an old revision would go on consuming")
+		require.Equal(t, "Single", configuration["activeRevisionsMode"], "an old revision would keep consuming")
 		require.NotContains(t, configuration, "ingress")
+
 		platform := at(t, configuration, "registries", 0, "identity")
-		require.Contains(t, configuration["identitySettings"], map[string]any{"identity": platform, "lifecycle": "None"}, snapshot)
+		require.Contains(t, configuration["identitySettings"], map[string]any{
+			"identity":  platform,
+			"lifecycle": "None",
+		}, snapshot)
 		service := map[bool]string{true: "shipping", false: "worker"}[snapshot == "worker-subscription"]
-		require.Equal(t, service, app(t, snapshot).Tags["azd-service-name"], "azd wants one app under its name")
+		require.Equal(t, service, app(t, snapshot).Tags["azd-service-name"],
+			"azd requires exactly one app with the service name")
 	}
+
 	require.Equal(t, "Main", at(t, app(t, "worker").Properties, "configuration", "identitySettings", 1, "lifecycle"))
-	require.Equal(t, "All", at(t, app(t, "worker-production").Properties, "configuration", "identitySettings", 1, "lifecycle"),
+	require.Equal(t, "All",
+		at(t, app(t, "worker-production").Properties, "configuration", "identitySettings", 1, "lifecycle"),
 		"the preflight container needs the identity too")
 }
 
@@ -285,13 +314,16 @@ func TestScaleRule_UsesIdentity(t *testing.T) {
 	scale := at(t, app(t, "worker").Properties, "template", "scale")
 	require.Equal(t, float64(l.MinReplicas), at(t, scale, "minReplicas"))
 	require.Equal(t, float64(l.MaxReplicas), at(t, scale, "maxReplicas"))
+
 	rule := at(t, scale, "rules", 0, "custom")
 	require.Equal(t, "azure-servicebus", at(t, rule, "type"))
-	require.Equal(t, at(t, app(t, "worker").Properties, "configuration", "registries", 0, "identity"), at(t, rule, "identity"))
+	require.Equal(t, at(t, app(t, "worker").Properties, "configuration", "registries", 0, "identity"),
+		at(t, rule, "identity"))
 	metadata := at(t, rule, "metadata").(map[string]any)
 	for name, value := range metadata {
-		require.IsType(t, "", value, "%s: the scaler takes strings only", name)
+		require.IsType(t, "", value, "%s: the scaler accepts strings only", name)
 	}
+
 	require.NotContains(t, metadata["namespace"], ".", "the scaler adds the suffix itself")
 	require.Equal(t, environment(t, "worker")["SERVICEBUS_QUEUE"], metadata["queueName"])
 	require.Equal(t, strconv.Itoa(l.MessagesPerReplica), metadata["messageCount"])
@@ -307,7 +339,7 @@ func TestLogLevel_KeepsAlertsWorking(t *testing.T) {
 // The telemetry agent advertises itself for all signals but rejects metrics.
 func TestMetrics_OffWithoutCollector(t *testing.T) {
 	require.Equal(t, "none", environment(t, "worker")["OTEL_METRICS_EXPORTER"])
-	require.NotContains(t, environment(t, "worker-production"), "OTEL_METRICS_EXPORTER", "it has a collector of its own")
+	require.NotContains(t, environment(t, "worker-production"), "OTEL_METRICS_EXPORTER", "it has a dedicated collector")
 }
 
 func TestQueries_UseLoggedNames(t *testing.T) {
@@ -315,6 +347,7 @@ func TestQueries_UseLoggedNames(t *testing.T) {
 	paths, err := filepath.Glob("queries/*.kql")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
+
 	panels, err := filepath.Glob("queries/workbook/*.kql")
 	require.NoError(t, err)
 	paths = append(paths, panels...)
@@ -324,11 +357,12 @@ func TestQueries_UseLoggedNames(t *testing.T) {
 	for _, path := range paths {
 		query := read(t, path)
 		require.Contains(t, query, "ContainerAppName == '{app}'", path)
+
 		for _, m := range event.FindAllStringSubmatch(query, -1) {
 			require.Contains(t, words, m[1], "%s: no such event or part", path)
 		}
 		for _, m := range key.FindAllStringSubmatch(query, -1) {
-			require.Contains(t, append(words, "level", "time", "msg"), m[1], "%s: no such key of a log line", path)
+			require.Contains(t, append(words, "level", "time", "msg"), m[1], "%s: unknown log attribute", path)
 		}
 	}
 }

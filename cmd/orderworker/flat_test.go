@@ -29,7 +29,11 @@ func TestFlatLayout_StoresOrderAsSent(t *testing.T) {
 	env.WaitUntilSettled(time.Minute)
 
 	type order struct{ OrderID, Amount any }
-	for id, want := range map[string]order{"A|1": {"A|1", 40.0}, "123456789012": {123456789012.0, 7.0}, "own": {"B", 9.0}} {
+	for id, want := range map[string]order{
+		"A|1":          {"A|1", 40.0},
+		"123456789012": {123456789012.0, 7.0},
+		"own":          {"B", 9.0},
+	} {
 		var got order
 		env.Document(id, &got)
 		require.Equal(t, want, got)
@@ -39,6 +43,7 @@ func TestFlatLayout_StoresOrderAsSent(t *testing.T) {
 	for _, d := range env.DeadLetters() {
 		reasons = append(reasons, d.Reason)
 	}
+
 	require.ElementsMatch(t, []string{"OrderExists", "MissingPartition", "InvalidOrder", "InvalidOrder"}, reasons)
 	require.Contains(t, env.Run(flat, "get", "m1", "--partition-value", "A|1"), "m1")
 

@@ -8,7 +8,7 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-func TestAnOrderBecomesItsDocuments(t *testing.T) {
+func TestOrder_CreatesLineDocuments(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name, body string
@@ -16,12 +16,12 @@ func TestAnOrderBecomesItsDocuments(t *testing.T) {
 	}{
 		{"without lines", `{"a":1}`, []string{""}},
 		{"with lines", `{"lines":[{"sku":1},{"sku":2}]}`, []string{"", "line-1", "line-2"}},
-		{"with no line", `{"lines":[]}`, []string{""}},
-		{"with lines that are no objects", `{"lines":[1,2]}`, []string{""}},
-		{"with some lines that are no objects", `{"lines":[{"sku":1},2]}`, []string{""}},
-		{"with a member of that name that is no array", `{"lines":{"a":1}}`, []string{""}},
-		{"with a member of nearly that name", `{"Lines":[{"sku":1}],"LINES":[{"sku":2}]}`, []string{""}},
-		{"with a member of nearly that name after it", `{"lines":[{"sku":1}],"Lines":[]}`, []string{"", "line-1"}},
+		{"empty lines", `{"lines":[]}`, []string{""}},
+		{"scalar lines", `{"lines":[1,2]}`, []string{""}},
+		{"mixed lines", `{"lines":[{"sku":1},2]}`, []string{""}},
+		{"lines is not an array", `{"lines":{"a":1}}`, []string{""}},
+		{"name differs in case", `{"Lines":[{"sku":1}],"LINES":[{"sku":2}]}`, []string{""}},
+		{"exact name wins over other case", `{"lines":[{"sku":1}],"Lines":[]}`, []string{"", "line-1"}},
 		{"with null lines", `{"lines":null}`, []string{""}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

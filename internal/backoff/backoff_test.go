@@ -11,7 +11,7 @@ import (
 	"github.com/orderworker/orderworker/internal/backoff"
 )
 
-func TestTheBoundDoublesUpToItsMaximum(t *testing.T) {
+func TestBound_DoublesUpToMax(t *testing.T) {
 	p := backoff.Policy{Base: 100 * time.Millisecond, Max: time.Second}
 	for n, want := range []time.Duration{100, 200, 400, 800, 1000, 1000} {
 		require.Equal(t, want*time.Millisecond, p.Bound(n))
@@ -21,7 +21,7 @@ func TestTheBoundDoublesUpToItsMaximum(t *testing.T) {
 	require.Equal(t, time.Second, backoff.Policy{Base: time.Minute, Max: time.Second}.Bound(0))
 }
 
-func TestWaitsAreSpreadOverTheWholeBound(t *testing.T) {
+func TestWait_UsesFullJitter(t *testing.T) {
 	p := backoff.Policy{Base: time.Second, Max: time.Second, Floor: time.Minute}
 	low, high := time.Hour, time.Duration(0)
 	for range 1000 {
@@ -35,14 +35,15 @@ func TestWaitsAreSpreadOverTheWholeBound(t *testing.T) {
 	require.Zero(t, backoff.Policy{}.Wait(0), "without a bound there is no wait")
 }
 
-func TestASleepEndsWithItsContextAndItsStop(t *testing.T) {
+func TestSleep_EndsOnCancelOrStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		require.True(t, backoff.Sleep(t.Context(), time.Minute))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		begun := time.Now()
 		require.False(t, backoff.Sleep(ctx, time.Minute))
-		require.False(t, backoff.Sleep(ctx, 0), "an ended context is seen without a wait, too")
+		require.False(t, backoff.Sleep(ctx, 0), "cancellation is detected even with a zero delay")
+
 		stop := make(chan struct{})
 		time.AfterFunc(time.Second, func() { close(stop) })
 		require.False(t, backoff.SleepUnless(t.Context(), stop, time.Minute))

@@ -33,12 +33,12 @@ func value(v any) *azservicebus.ReceivedMessage {
 	return m
 }
 
-func labelled(m *azservicebus.ReceivedMessage, name string, label any) *azservicebus.ReceivedMessage {
+func withProperty(m *azservicebus.ReceivedMessage, name string, label any) *azservicebus.ReceivedMessage {
 	m.ApplicationProperties = map[string]any{name: label}
 	return m
 }
 
-func packed(t testing.TB, contents ...string) string {
+func gzipped(t testing.TB, contents ...string) string {
 	t.Helper()
 	var b bytes.Buffer
 	for _, content := range contents {
@@ -50,7 +50,7 @@ func packed(t testing.TB, contents ...string) string {
 	return b.String()
 }
 
-// envelope is an envelope of the old .NET serialiser around records that are given byte for byte.
+// envelope wraps raw records in a DataContract envelope.
 func envelope(name string, records ...string) string {
 	const ns = "http://schemas.microsoft.com/2003/10/Serialization/"
 	return "@" + string(rune(len(name))) + name + "\x08" + string(rune(len(ns))) + ns + strings.Join(records, "")
@@ -65,7 +65,7 @@ func record32(kind byte, text string) string {
 func TestDecode(t *testing.T) {
 	const text = `{"a":1}`
 	encoding := "gzip"
-	gz := packed(t, text)
+	gz := gzipped(t, text)
 	noRaw := &azservicebus.ReceivedMessage{Body: []byte(text)}
 	partRaw := data()
 	partRaw.Body = []byte(text)
@@ -84,39 +84,39 @@ func TestDecode(t *testing.T) {
 		name    string
 		message *azservicebus.ReceivedMessage
 		options body.Options
-		want    string // the content, or the reason of the refusal
+		want    string // the content, or the reason code
 	}{
 		{"one data section", data(text), body.Options{}, text},
 		{"several data sections", data(`{"a`, ``, `":`, `1}`), body.Options{}, text},
-		{"a message that has no raw form", noRaw, body.Options{}, text},
-		{"a message whose raw form has no body", partRaw, body.Options{}, text},
-		{"a message without anything", &azservicebus.ReceivedMessage{}, body.Options{}, reason.EmptyBody},
+		{"message that has no raw form", noRaw, body.Options{}, text},
+		{"message whose raw form has no body", partRaw, body.Options{}, text},
+		{"zero message", &azservicebus.ReceivedMessage{}, body.Options{}, reason.EmptyBody},
 		{"no section", data(), body.Options{}, reason.EmptyBody},
-		{"an empty section", data(""), body.Options{}, reason.EmptyBody},
-		{"blanks of all kinds", data(" \t\r\n\u00a0\u2003"), body.Options{}, reason.EmptyBody},
+		{"empty section", data(""), body.Options{}, reason.EmptyBody},
+		{"whitespace only", data(" \t\r\n\u00a0\u2003"), body.Options{}, reason.EmptyBody},
 		{"only a byte order mark", data("\ufeff"), body.Options{}, reason.EmptyBody},
-		{"a text value", value(text), body.Options{}, text},
-		{"a binary value", value([]byte(text)), body.Options{}, text},
-		{"an empty text value", value(""), body.Options{}, reason.EmptyBody},
-		{"a null value, spelt out", value(amqp.Null{}), body.Options{}, reason.EmptyBody},
-		{"a number", value(int64(1)), body.Options{}, reason.UnsupportedBody},
-		{"a map", value(map[string]any{"a": 1}), body.Options{}, reason.UnsupportedBody},
-		{"an empty map", value(map[any]any{}), body.Options{}, reason.UnsupportedBody},
-		{"a list", value([]any{}), body.Options{}, reason.UnsupportedBody},
-		{"an array", value([]int32{1}), body.Options{}, reason.UnsupportedBody},
-		{"a symbol", value(amqp.Symbol("x")), body.Options{}, reason.UnsupportedBody},
-		{"a uuid", value(amqp.UUID{}), body.Options{}, reason.UnsupportedBody},
-		{"a time", value(time.Time{}), body.Options{}, reason.UnsupportedBody},
+		{"text value", value(text), body.Options{}, text},
+		{"binary value", value([]byte(text)), body.Options{}, text},
+		{"empty text value", value(""), body.Options{}, reason.EmptyBody},
+		{"explicit null value", value(amqp.Null{}), body.Options{}, reason.EmptyBody},
+		{"number", value(int64(1)), body.Options{}, reason.UnsupportedBody},
+		{"map", value(map[string]any{"a": 1}), body.Options{}, reason.UnsupportedBody},
+		{"empty map", value(map[any]any{}), body.Options{}, reason.UnsupportedBody},
+		{"list", value([]any{}), body.Options{}, reason.UnsupportedBody},
+		{"array", value([]int32{1}), body.Options{}, reason.UnsupportedBody},
+		{"symbol", value(amqp.Symbol("x")), body.Options{}, reason.UnsupportedBody},
+		{"uuid", value(amqp.UUID{}), body.Options{}, reason.UnsupportedBody},
+		{"time", value(time.Time{}), body.Options{}, reason.UnsupportedBody},
 		{"false", value(false), body.Options{}, reason.UnsupportedBody},
-		{"a type that AMQP does not have", value(struct{}{}), body.Options{}, reason.UnsupportedBody},
+		{"non-AMQP type", value(struct{}{}), body.Options{}, reason.UnsupportedBody},
 		{"two kinds of sections", both, body.Options{}, reason.UnsupportedBody},
 
-		{"a byte order mark", data("\ufeff" + text), body.Options{}, text},
-		{"a second byte order mark", data("\ufeff\ufeff" + text), body.Options{}, "\ufeff" + text},
-		{"a byte order mark among bytes", data("\ufeff" + text), body.Options{Binary: true}, "\ufeff" + text},
+		{"byte order mark", data("\ufeff" + text), body.Options{}, text},
+		{"second byte order mark", data("\ufeff\ufeff" + text), body.Options{}, "\ufeff" + text},
+		{"byte order mark in binary mode", data("\ufeff" + text), body.Options{Binary: true}, "\ufeff" + text},
 		{"Latin-1", data("{\"name\":\"Andr\xe9\"}"), body.Options{}, reason.InvalidUTF8},
-		{"Latin-1 among bytes", data("Andr\xe9"), body.Options{Binary: true}, "Andr\xe9"},
-		{"blanks among bytes", data("  "), body.Options{Binary: true}, "  "},
+		{"Latin-1 in binary mode", data("Andr\xe9"), body.Options{Binary: true}, "Andr\xe9"},
+		{"whitespace in binary mode", data("  "), body.Options{Binary: true}, "  "},
 		{"no bytes", data(""), body.Options{Binary: true}, reason.EmptyBody},
 		{"UTF-16 with a mark", data("\xff\xfe{\x00}\x00"), body.Options{}, reason.InvalidUTF8},
 		{"UTF-16 with a mark, big endian", data("\xfe\xff\x00{\x00}"), body.Options{}, reason.InvalidUTF8},
@@ -124,94 +124,236 @@ func TestDecode(t *testing.T) {
 		{"UTF-16 without a mark, big endian", data("\x00{\x00}"), body.Options{}, reason.InvalidUTF8},
 		{"UTF-32", data("{\x00\x00\x00}\x00\x00\x00"), body.Options{}, reason.InvalidUTF8},
 		{"UTF-32, big endian", data("\x00\x00\x00{\x00\x00\x00}"), body.Options{}, reason.InvalidUTF8},
-		{"a binary format with a length in front", data("\x16\x00\x00\x00"), body.Options{}, "\x16\x00\x00\x00"},
-		{"an overlong form", data("\xc0\x80"), body.Options{}, reason.InvalidUTF8},
-		{"a surrogate in UTF-8", data("\xed\xa0\x80"), body.Options{}, reason.InvalidUTF8},
-		{"a serialised Java object", data("\xac\xed\x00\x05sr"), body.Options{}, reason.InvalidUTF8},
-		{"a single NUL", data("\x00"), body.Options{}, "\x00"},
+		{"length-prefixed binary", data("\x16\x00\x00\x00"), body.Options{}, "\x16\x00\x00\x00"},
+		{"overlong form", data("\xc0\x80"), body.Options{}, reason.InvalidUTF8},
+		{"surrogate in UTF-8", data("\xed\xa0\x80"), body.Options{}, reason.InvalidUTF8},
+		{"serialised Java object", data("\xac\xed\x00\x05sr"), body.Options{}, reason.InvalidUTF8},
+		{"single NUL", data("\x00"), body.Options{}, "\x00"},
 
-		{"gzip by property", labelled(data(gz), "Content-Encoding", "gzip"), body.Options{}, text},
-		{"gzip by property in another case", labelled(data(gz), "cONTENT-eNCODING", " GZIP "), body.Options{}, text},
-		{"gzip by property without a hyphen", labelled(data(gz), "contentEncoding", "x-gzip"), body.Options{}, text},
+		{"gzip by property", withProperty(data(gz), "Content-Encoding", "gzip"), body.Options{}, text},
+		{
+			"gzip by property in another case", withProperty(data(gz), "cONTENT-eNCODING", " GZIP "), body.Options{},
+			text,
+		},
+		{
+			"gzip by property without a hyphen", withProperty(data(gz), "contentEncoding", "x-gzip"), body.Options{},
+			text,
+		},
 		{"gzip by the raw message's property", rawProperties, body.Options{}, text},
 		{"gzip by the AMQP property", amqpLabel, body.Options{}, text},
 		{"gzip by content type", typed(data(gz), "Application/GZIP; x=y"), body.Options{}, text},
 		{"gzip by content type suffix", typed(data(gz), "application/vnd.shop+gzip"), body.Options{}, text},
-		{"gzip by two labels", typed(labelled(data(gz), "Content-Encoding", "gzip"), "application/gzip"), body.Options{}, text},
-		{"gzip of several members", labelled(data(packed(t, `{"a`, ``, `":1}`)), "Content-Encoding", "gzip"), body.Options{}, text},
-		{"gzip in several sections", labelled(data(gz[:9], gz[9:]), "Content-Encoding", "gzip"), body.Options{}, text},
-		{"gzip of a byte order mark", labelled(data(packed(t, "\ufeff"+text)), "Content-Encoding", "gzip"), body.Options{}, text},
-		{"gzip of nothing", labelled(data(packed(t, "")), "Content-Encoding", "gzip"), body.Options{}, reason.EmptyBody},
-		{"gzip of Latin-1", labelled(data(packed(t, "\xe9")), "Content-Encoding", "gzip"), body.Options{}, reason.InvalidUTF8},
+		{
+			"gzip by two labels", typed(withProperty(data(gz), "Content-Encoding", "gzip"), "application/gzip"),
+			body.Options{}, text,
+		},
+		{
+			"gzip of several members", withProperty(data(gzipped(t, `{"a`, ``, `":1}`)), "Content-Encoding", "gzip"),
+			body.Options{}, text,
+		},
+		{
+			"gzip in several sections", withProperty(data(gz[:9], gz[9:]), "Content-Encoding", "gzip"), body.Options{},
+			text,
+		},
+		{
+			"gzip of a byte order mark", withProperty(data(gzipped(t, "\ufeff"+text)), "Content-Encoding", "gzip"),
+			body.Options{}, text,
+		},
+		{
+			"gzip of empty body", withProperty(data(gzipped(t, "")), "Content-Encoding", "gzip"), body.Options{},
+			reason.EmptyBody,
+		},
+		{
+			"gzip of Latin-1", withProperty(data(gzipped(t, "\xe9")), "Content-Encoding", "gzip"), body.Options{},
+			reason.InvalidUTF8,
+		},
 		{"gzip without a label", data(gz), body.Options{}, reason.InvalidUTF8},
-		{"a label without gzip", labelled(data(text), "Content-Encoding", "gzip"), body.Options{}, reason.InvalidCompression},
-		{"a content type without gzip", typed(data(text), "application/gzip"), body.Options{}, reason.InvalidCompression},
-		{"gzip cut off", labelled(data(gz[:len(gz)-5]), "Content-Encoding", "gzip"), body.Options{}, reason.InvalidCompression},
-		{"gzip cut off in its head", labelled(data(gz[:5]), "Content-Encoding", "gzip"), body.Options{}, reason.InvalidCompression},
-		{"gzip with rubbish after it", labelled(data(gz+"x"), "Content-Encoding", "gzip"), body.Options{}, reason.InvalidCompression},
-		{"gzip with zeros after it", labelled(data(gz+"\x00\x00"), "Content-Encoding", "gzip"), body.Options{}, reason.InvalidCompression},
-		{"gzip with a wrong checksum", labelled(data(gz[:len(gz)-8]+"\x00\x00\x00\x00"+gz[len(gz)-4:]), "Content-Encoding", "gzip"), body.Options{}, reason.InvalidCompression},
-		{"gzip up to the bound", labelled(data(packed(t, strings.Repeat("x", 100))), "Content-Encoding", "gzip"), body.Options{MaxBytes: 100}, strings.Repeat("x", 100)},
-		{"gzip beyond the bound", labelled(data(packed(t, strings.Repeat("x", 101))), "Content-Encoding", "gzip"), body.Options{MaxBytes: 100}, reason.TooLarge},
-		{"an empty body with a label", labelled(data(""), "Content-Encoding", "gzip"), body.Options{}, reason.EmptyBody},
-		{"brotli", labelled(data(text), "Content-Encoding", "br"), body.Options{}, reason.UnsupportedEncoding},
-		{"deflate", labelled(data(text), "Content-Encoding", "deflate"), body.Options{}, reason.UnsupportedEncoding},
-		{"gzip twice", labelled(data(packed(t, gz)), "Content-Encoding", "gzip, gzip"), body.Options{}, reason.UnsupportedEncoding},
-		{"gzip and identity", labelled(data(gz), "Content-Encoding", "identity, gzip"), body.Options{}, text},
-		{"a label that is a number", labelled(data(text), "Content-Encoding", int32(1)), body.Options{}, reason.UnsupportedEncoding},
-		{"a label that is null", labelled(data(text), "Content-Encoding", nil), body.Options{}, text},
-		{"identity", labelled(data(text), "Content-Encoding", "identity"), body.Options{}, text},
-		{"a character set for a label", labelled(data(text), "Content-Encoding", "utf-8"), body.Options{}, text},
-		{"a character set with a semicolon", labelled(data(text), "Content-Encoding", "UTF-8;"), body.Options{}, text},
-		{"a character set that the body is not in", labelled(data(text), "Content-Encoding", "utf-16"), body.Options{}, text},
-		{"Latin-1 for a label", labelled(data(text), "Content-Encoding", "latin1"), body.Options{}, text},
-		{"ISO 8859-1 for a label", labelled(data(text), "Content-Encoding", "iso-8859-1"), body.Options{}, text},
-		{"ISO 8859-15 for a label", labelled(data(text), "Content-Encoding", "ISO-8859-15"), body.Options{}, text},
-		{"a code page for a label", labelled(data(text), "Content-Encoding", "windows-1252"), body.Options{}, text},
-		{"a character set and what it says", labelled(data("\xe9"), "Content-Encoding", "iso-8859-1"), body.Options{}, reason.InvalidUTF8},
-		{"a character set and gzip", labelled(data(gz), "Content-Encoding", "utf-8, gzip"), body.Options{}, text},
-		{"an encoding that begins like a character set", labelled(data(text), "Content-Encoding", "ascii85"), body.Options{}, reason.UnsupportedEncoding},
-		{"gzip called a character set", labelled(data(gz), "Content-Encoding", "charset=gzip"), body.Options{Binary: true}, reason.UnsupportedEncoding},
-		{"zstd", labelled(data(text), "Content-Encoding", "zstd"), body.Options{}, reason.UnsupportedEncoding},
-		{"compress", labelled(data(text), "Content-Encoding", "compress"), body.Options{}, reason.UnsupportedEncoding},
-		{"gzip by the property of Rebus", labelled(data(gz), "rbs2-content-encoding", "gzip"), body.Options{}, text},
+		{
+			"label without gzip", withProperty(data(text), "Content-Encoding", "gzip"), body.Options{},
+			reason.InvalidCompression,
+		},
+		{"content type without gzip", typed(data(text), "application/gzip"), body.Options{}, reason.InvalidCompression},
+		{
+			"truncated gzip", withProperty(data(gz[:len(gz)-5]), "Content-Encoding", "gzip"), body.Options{},
+			reason.InvalidCompression,
+		},
+		{
+			"truncated gzip header", withProperty(data(gz[:5]), "Content-Encoding", "gzip"), body.Options{},
+			reason.InvalidCompression,
+		},
+		{
+			"gzip with trailing data", withProperty(data(gz+"x"), "Content-Encoding", "gzip"), body.Options{},
+			reason.InvalidCompression,
+		},
+		{
+			"gzip with zeros after it", withProperty(data(gz+"\x00\x00"), "Content-Encoding", "gzip"), body.Options{},
+			reason.InvalidCompression,
+		},
+		{
+			"gzip with a wrong checksum",
+			withProperty(data(gz[:len(gz)-8]+"\x00\x00\x00\x00"+gz[len(gz)-4:]), "Content-Encoding", "gzip"),
+			body.Options{}, reason.InvalidCompression,
+		},
+		{
+			"gzip at the limit", withProperty(data(gzipped(t, strings.Repeat("x", 100))), "Content-Encoding", "gzip"),
+			body.Options{MaxBytes: 100}, strings.Repeat("x", 100),
+		},
+		{
+			"gzip over the limit", withProperty(data(gzipped(t, strings.Repeat("x", 101))), "Content-Encoding", "gzip"),
+			body.Options{MaxBytes: 100}, reason.TooLarge,
+		},
+		{
+			"empty body with a label", withProperty(data(""), "Content-Encoding", "gzip"), body.Options{},
+			reason.EmptyBody,
+		},
+		{"brotli", withProperty(data(text), "Content-Encoding", "br"), body.Options{}, reason.UnsupportedEncoding},
+		{
+			"deflate", withProperty(data(text), "Content-Encoding", "deflate"), body.Options{},
+			reason.UnsupportedEncoding,
+		},
+		{
+			"gzip twice", withProperty(data(gzipped(t, gz)), "Content-Encoding", "gzip, gzip"), body.Options{},
+			reason.UnsupportedEncoding,
+		},
+		{"gzip and identity", withProperty(data(gz), "Content-Encoding", "identity, gzip"), body.Options{}, text},
+		{
+			"label that is a number", withProperty(data(text), "Content-Encoding", int32(1)), body.Options{},
+			reason.UnsupportedEncoding,
+		},
+		{"label that is null", withProperty(data(text), "Content-Encoding", nil), body.Options{}, text},
+		{"identity", withProperty(data(text), "Content-Encoding", "identity"), body.Options{}, text},
+		{"character set for a label", withProperty(data(text), "Content-Encoding", "utf-8"), body.Options{}, text},
+		{
+			"character set with a semicolon", withProperty(data(text), "Content-Encoding", "UTF-8;"), body.Options{},
+			text,
+		},
+		{"wrong character set label", withProperty(data(text), "Content-Encoding", "utf-16"), body.Options{}, text},
+		{"Latin-1 for a label", withProperty(data(text), "Content-Encoding", "latin1"), body.Options{}, text},
+		{"ISO 8859-1 for a label", withProperty(data(text), "Content-Encoding", "iso-8859-1"), body.Options{}, text},
+		{"ISO 8859-15 for a label", withProperty(data(text), "Content-Encoding", "ISO-8859-15"), body.Options{}, text},
+		{"code page for a label", withProperty(data(text), "Content-Encoding", "windows-1252"), body.Options{}, text},
+		{
+			"correctly labelled Latin-1", withProperty(data("\xe9"), "Content-Encoding", "iso-8859-1"), body.Options{},
+			reason.InvalidUTF8,
+		},
+		{"character set and gzip", withProperty(data(gz), "Content-Encoding", "utf-8, gzip"), body.Options{}, text},
+		{
+			"encoding that begins like a character set", withProperty(data(text), "Content-Encoding", "ascii85"),
+			body.Options{}, reason.UnsupportedEncoding,
+		},
+		{
+			"gzip called a character set", withProperty(data(gz), "Content-Encoding", "charset=gzip"),
+			body.Options{Binary: true}, reason.UnsupportedEncoding,
+		},
+		{"zstd", withProperty(data(text), "Content-Encoding", "zstd"), body.Options{}, reason.UnsupportedEncoding},
+		{
+			"compress", withProperty(data(text), "Content-Encoding", "compress"), body.Options{},
+			reason.UnsupportedEncoding,
+		},
+		{"gzip by Rebus property", withProperty(data(gz), "rbs2-content-encoding", "gzip"), body.Options{}, text},
 		{"gzip by another content type", typed(data(gz), "application/x-gzip-compressed"), body.Options{}, text},
-		{"gzip within gzip", labelled(data(packed(t, gz)), "Content-Encoding", "gzip"), body.Options{}, reason.InvalidUTF8},
+		{
+			"gzip within gzip", withProperty(data(gzipped(t, gz)), "Content-Encoding", "gzip"), body.Options{},
+			reason.InvalidUTF8,
+		},
 
-		{"up to the bound", data(strings.Repeat("x", 100)), body.Options{MaxBytes: 100}, strings.Repeat("x", 100)},
-		{"beyond the bound", data(strings.Repeat("x", 101)), body.Options{MaxBytes: 100}, reason.TooLarge},
-		{"beyond the bound in sections", data(strings.Repeat("x", 60), strings.Repeat("x", 60)), body.Options{MaxBytes: 100}, reason.TooLarge},
+		{"at the limit", data(strings.Repeat("x", 100)), body.Options{MaxBytes: 100}, strings.Repeat("x", 100)},
+		{"over the limit", data(strings.Repeat("x", 101)), body.Options{MaxBytes: 100}, reason.TooLarge},
+		{
+			"sections over the limit", data(strings.Repeat("x", 60), strings.Repeat("x", 60)),
+			body.Options{MaxBytes: 100}, reason.TooLarge,
+		},
 
-		{"an envelope around text", data(envelope("string", record8(0x99, text))), body.Options{}, text},
-		{"an envelope with an end of its own", data(envelope("string", record8(0x98, text), "\x01")), body.Options{}, text},
-		{"an envelope with a 32-bit length", data(envelope("string", record32(0x9d, text))), body.Options{}, text},
-		{"an envelope of several records", data(envelope("string", record8(0x98, `{"a`), "\xa8", record8(0x99, `":1}`))), body.Options{}, text},
-		{"an envelope around bytes", data(envelope("base64Binary", record8(0x9f, text))), body.Options{}, text},
-		{"an envelope around bytes in two records", data(envelope("base64Binary", record8(0x9e, `{"a":1`), record8(0x9f, `}`))), body.Options{}, text},
-		{"an envelope around a byte order mark", data(envelope("string", record8(0x99, "\ufeff"+text))), body.Options{}, text},
-		{"an envelope around one digit", data(envelope("string", "\x83")), body.Options{}, "1"},
-		{"an envelope around the other digit", data(envelope("string", "\x81")), body.Options{}, "0"},
-		{"an envelope around nothing", data(envelope("string", "\xa9")), body.Options{}, reason.EmptyBody},
-		{"an envelope without content", data(envelope("string", "\x01")), body.Options{}, reason.EmptyBody},
-		{"an envelope around gzip", labelled(data(envelope("base64Binary", record8(0x9f, gz))), "Content-Encoding", "gzip"), body.Options{}, text},
-		{"an envelope within gzip", labelled(data(packed(t, envelope("string", record8(0x99, text)))), "Content-Encoding", "gzip"), body.Options{}, text},
-		{"an envelope among bytes", data(envelope("base64Binary", record8(0x9f, "\x00\xff"))), body.Options{Binary: true}, "\x00\xff"},
-		{"an envelope that is not opened twice", data(envelope("string", record8(0x99, envelope("string", record8(0x99, "x"))))), body.Options{Binary: true}, envelope("string", record8(0x99, "x"))},
-		{"an envelope on both sides of gzip, of which one is opened", labelled(data(envelope("base64Binary", record8(0x9f, packed(t, envelope("string", record8(0x99, "x")))))),
-			"Content-Encoding", "gzip"), body.Options{Binary: true}, envelope("string", record8(0x99, "x"))},
-		{"an envelope refused by option", data(envelope("string", record8(0x99, text))), body.Options{RefuseDataContract: true}, reason.DataContractBody},
-		{"an envelope of another type", data(envelope("int", "\x89\x07")), body.Options{}, reason.DataContractBody},
-		{"an envelope with bytes after it", data(envelope("string", record8(0x99, text), "x")), body.Options{}, reason.DataContractBody},
-		{"an envelope with too long a length", data(envelope("string", "\x99\x7f", text)), body.Options{}, reason.DataContractBody},
-		{"an envelope with too short a length", data(envelope("string", "\x99\x03", text)), body.Options{}, reason.DataContractBody},
-		{"an envelope that ends in a length", data(envelope("string", "\x9d\x01\x00")), body.Options{}, reason.DataContractBody},
-		{"an envelope that does not end", data(envelope("string", record8(0x98, text))), body.Options{}, reason.DataContractBody},
-		{"an envelope of a head only", data(envelope("string")), body.Options{}, reason.DataContractBody},
-		{"an envelope of bytes that calls itself text", data(envelope("string", record8(0x9f, text))), body.Options{}, reason.DataContractBody},
-		{"an envelope of text that calls itself bytes", data(envelope("base64Binary", record8(0x99, text))), body.Options{}, reason.DataContractBody},
-		{"an envelope with a length of four gigabytes", data(envelope("string", "\x9d\xff\xff\xff\xff", text)), body.Options{}, reason.DataContractBody},
-		{"a beginning that only looks like one", data("@\x06string is what I said"), body.Options{}, "@\x06string is what I said"},
-		{"an at sign", data("@"), body.Options{}, "@"},
+		{"envelope around text", data(envelope("string", record8(0x99, text))), body.Options{}, text},
+		{
+			"envelope with separate end record", data(envelope("string", record8(0x98, text), "\x01")), body.Options{},
+			text,
+		},
+		{"envelope with a 32-bit length", data(envelope("string", record32(0x9d, text))), body.Options{}, text},
+		{
+			"envelope of several records",
+			data(envelope("string", record8(0x98, `{"a`), "\xa8", record8(0x99, `":1}`))), body.Options{}, text,
+		},
+		{"envelope around bytes", data(envelope("base64Binary", record8(0x9f, text))), body.Options{}, text},
+		{
+			"envelope around bytes in two records",
+			data(envelope("base64Binary", record8(0x9e, `{"a":1`), record8(0x9f, `}`))), body.Options{}, text,
+		},
+		{
+			"envelope around a byte order mark", data(envelope("string", record8(0x99, "\ufeff"+text))), body.Options{},
+			text,
+		},
+		{"envelope with OneText record", data(envelope("string", "\x83")), body.Options{}, "1"},
+		{"envelope with ZeroText record", data(envelope("string", "\x81")), body.Options{}, "0"},
+		{"envelope with EmptyText record", data(envelope("string", "\xa9")), body.Options{}, reason.EmptyBody},
+		{"envelope without content", data(envelope("string", "\x01")), body.Options{}, reason.EmptyBody},
+		{
+			"envelope around gzip", withProperty(data(envelope("base64Binary", record8(0x9f, gz))), "Content-Encoding",
+				"gzip"), body.Options{}, text,
+		},
+		{
+			"envelope within gzip",
+			withProperty(data(gzipped(t, envelope("string", record8(0x99, text)))), "Content-Encoding", "gzip"),
+			body.Options{}, text,
+		},
+		{
+			"envelope in binary mode", data(envelope("base64Binary", record8(0x9f, "\x00\xff"))),
+			body.Options{Binary: true}, "\x00\xff",
+		},
+		{
+			"nested envelope is unwrapped once",
+			data(envelope("string", record8(0x99, envelope("string", record8(0x99, "x"))))), body.Options{Binary: true},
+			envelope("string", record8(0x99, "x")),
+		},
+		{
+			"envelopes around and inside gzip",
+			withProperty(
+				data(envelope("base64Binary", record8(0x9f, gzipped(t, envelope("string", record8(0x99, "x")))))),
+				"Content-Encoding", "gzip"), body.Options{Binary: true}, envelope("string", record8(0x99, "x")),
+		},
+		{
+			"envelope refused by option", data(envelope("string", record8(0x99, text))),
+			body.Options{RefuseDataContract: true}, reason.DataContractBody,
+		},
+		{"envelope of another type", data(envelope("int", "\x89\x07")), body.Options{}, reason.DataContractBody},
+		{
+			"envelope with bytes after it", data(envelope("string", record8(0x99, text), "x")), body.Options{},
+			reason.DataContractBody,
+		},
+		{
+			"envelope with too long a length", data(envelope("string", "\x99\x7f", text)), body.Options{},
+			reason.DataContractBody,
+		},
+		{
+			"envelope with too short a length", data(envelope("string", "\x99\x03", text)), body.Options{},
+			reason.DataContractBody,
+		},
+		{
+			"envelope with truncated length", data(envelope("string", "\x9d\x01\x00")), body.Options{},
+			reason.DataContractBody,
+		},
+		{
+			"unterminated envelope", data(envelope("string", record8(0x98, text))), body.Options{},
+			reason.DataContractBody,
+		},
+		{"envelope header only", data(envelope("string")), body.Options{}, reason.DataContractBody},
+		{
+			"string envelope with bytes record", data(envelope("string", record8(0x9f, text))), body.Options{},
+			reason.DataContractBody,
+		},
+		{
+			"binary envelope with text record", data(envelope("base64Binary", record8(0x99, text))), body.Options{},
+			reason.DataContractBody,
+		},
+		{
+			"envelope with a length of four gigabytes", data(envelope("string", "\x9d\xff\xff\xff\xff", text)),
+			body.Options{}, reason.DataContractBody,
+		},
+		{
+			"prefix resembles an envelope", data("@\x06string is what I said"), body.Options{},
+			"@\x06string is what I said",
+		},
+		{"at sign", data("@"), body.Options{}, "@"},
 	}
 
 	for _, tt := range tests {
@@ -222,13 +364,13 @@ func TestDecode(t *testing.T) {
 				return
 			}
 			require.Equal(t, tt.want, refusal.Reason, "%v", refusal)
-			require.True(t, strings.HasSuffix(refusal.Detail, "."), "a sentence: %q", refusal.Detail)
+			require.True(t, strings.HasSuffix(refusal.Detail, "."), "not a sentence: %q", refusal.Detail)
 		})
 	}
 }
 
 func TestDecode_ReportsSteps(t *testing.T) {
-	got, refusal := body.Decode(labelled(data(packed(t, "\ufeff{}")), "Content-Encoding", "gzip"), body.Options{})
+	got, refusal := body.Decode(withProperty(data(gzipped(t, "\ufeff{}")), "Content-Encoding", "gzip"), body.Options{})
 	require.Nil(t, refusal)
 	require.Equal(t, body.Decoded{Bytes: []byte("{}"), Gunzipped: true}, got)
 	got, refusal = body.Decode(value(envelope("string", record8(0x99, "{}"))), body.Options{})
@@ -237,36 +379,38 @@ func TestDecode_ReportsSteps(t *testing.T) {
 }
 
 func TestDecode_LimitsDecompression(t *testing.T) {
-	bomb := labelled(data(packed(t, strings.Repeat("\x00", 16<<20))), "Content-Encoding", "gzip")
+	bomb := withProperty(data(gzipped(t, strings.Repeat("\x00", 16<<20))), "Content-Encoding", "gzip")
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	_, refusal := body.Decode(bomb, body.Options{})
 	runtime.ReadMemStats(&after)
 	require.Equal(t, reason.TooLarge, refusal.Reason)
+
 	allocated := after.TotalAlloc - before.TotalAlloc
-	require.Less(t, allocated, uint64(5*body.DefaultMaxBytes), "all that was ever allocated, kept or not")
+	require.Less(t, allocated, uint64(5*body.DefaultMaxBytes), "total allocations")
 }
 
 func TestDecode_ExplainsGzipErrors(t *testing.T) {
-	gz := packed(t, "{}")
+	gz := gzipped(t, "{}")
 	_, refusal := body.Decode(data(gz), body.Options{})
 	require.Contains(t, refusal.Detail, "must set the application property Content-Encoding")
-	_, refusal = body.Decode(labelled(data(packed(t, gz)), "Content-Encoding", "gzip"), body.Options{})
+	_, refusal = body.Decode(withProperty(data(gzipped(t, gz)), "Content-Encoding", "gzip"), body.Options{})
 	require.Contains(t, refusal.Detail, "gzip within gzip: the sender must compress it once")
-	for _, tt := range []struct{ name, body, says string }{
-		{"never packed", `{"a":1}`, "look like uncompressed JSON"},
-		{"cut", gz[:len(gz)-1], "truncated, corrupt or followed"},
+
+	for _, tt := range []struct{ name, body, wantText string }{
+		{"uncompressed", `{"a":1}`, "look like uncompressed JSON"},
+		{"truncated", gz[:len(gz)-1], "truncated, corrupt or followed"},
 		{"in base64", "H4sIAAAAAAAA", "gzip in base64"},
-		{"in the form of zlib", "\x78\x9cabc", "zlib"},
-		{"something else", "hello", "and nothing else. The sender"},
+		{"zlib", "\x78\x9cabc", "zlib"},
+		{"unrecognised", "hello", "not a valid gzip stream. The sender"},
 	} {
-		_, refusal = body.Decode(labelled(data(tt.body), "Content-Encoding", "gzip"), body.Options{})
-		require.Contains(t, refusal.Detail, tt.says, tt.name)
+		_, refusal = body.Decode(withProperty(data(tt.body), "Content-Encoding", "gzip"), body.Options{})
+		require.Contains(t, refusal.Detail, tt.wantText, tt.name)
 	}
 }
 
 func TestDecode_NamesWrongEncoding(t *testing.T) {
-	for _, tt := range []struct{ body, says string }{
+	for _, tt := range []struct{ body, wantText string }{
 		{"\xff\xfe{\x00", "UTF-16 (little endian, with"},
 		{"\xfe\xff\x00{", "UTF-16 (big endian, with"},
 		{"{\x00}\x00", "UTF-16 (little endian, without"},
@@ -280,19 +424,19 @@ func TestDecode_NamesWrongEncoding(t *testing.T) {
 	} {
 		_, refusal := body.Decode(data(tt.body), body.Options{})
 		require.Equal(t, reason.InvalidUTF8, refusal.Reason)
-		require.Contains(t, refusal.Detail, tt.says, "%q", tt.body)
+		require.Contains(t, refusal.Detail, tt.wantText, "%q", tt.body)
 	}
 }
 
-// TestDecode_ManySmallRecordsAreCheap counts all that is ever allocated for bodies of the smallest
-// records and gzip members.
+// Measures total allocations for bodies made of minimal records and gzip members.
 func TestDecode_ManySmallRecordsAreCheap(t *testing.T) {
 	const size = body.DefaultMaxBytes
-	empty := packed(t, "")
+	empty := gzipped(t, "")
 	for name, m := range map[string]*azservicebus.ReceivedMessage{
 		"empty records":      data(envelope("string", strings.Repeat("\xa8", size), "\x83")),
 		"records of a digit": data(envelope("string", strings.Repeat("\x82", size-1), "\x83")),
-		"empty gzip members": labelled(data(strings.Repeat(empty, size/len(empty))+packed(t, "1")), "Content-Encoding", "gzip"),
+		"empty gzip members": withProperty(data(strings.Repeat(empty, size/len(empty))+gzipped(t, "1")),
+			"Content-Encoding", "gzip"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			var before, after runtime.MemStats
@@ -310,10 +454,10 @@ func TestOptions_Validate(t *testing.T) {
 	require.ErrorContains(t, body.Options{MaxBytes: -1}.Validate(), "MaxBytes")
 }
 
-// FuzzDecode looks for a message that panics, and for a refusal or content that breaks a promise.
+// FuzzDecode checks that Decode never panics and that its results are well-formed.
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"a":1}`), "gzip", uint8(0), true)
-	f.Add([]byte(packed(f, `{"a":1}`)), "gzip", uint8(0), false)
+	f.Add([]byte(gzipped(f, `{"a":1}`)), "gzip", uint8(0), false)
 	f.Add([]byte(envelope("string", record8(0x98, "{}"), "\x01")), "", uint8(1), false)
 	f.Add([]byte(envelope("base64Binary", record32(0xa3, "{}"))), "identity", uint8(2), false)
 	f.Add([]byte("\xff\xfe{\x00"), "br", uint8(3), false)
@@ -329,7 +473,10 @@ func FuzzDecode(f *testing.F) {
 		}
 
 		const bound = 1 << 12
-		got, refusal := body.Decode(labelled(m, "Content-Encoding", label), body.Options{MaxBytes: bound, Binary: binary})
+		got, refusal := body.Decode(withProperty(m, "Content-Encoding", label), body.Options{
+			MaxBytes: bound,
+			Binary:   binary,
+		})
 		if refusal != nil {
 			require.NotEmpty(t, refusal.Reason)
 			require.Less(t, len(refusal.Detail), 600)

@@ -21,13 +21,16 @@ func (f credentialFunc) GetToken(context.Context, policy.TokenRequestOptions) (a
 	return f()
 }
 
-// peekThrough has the real client meet a connection that fails.
+// peekThrough peeks with the real SDK over a failing connection.
 func peekThrough(t *testing.T, dial error) error {
 	t.Helper()
-	client, err := azservicebus.NewClient("x.servicebus.windows.net", credentialFunc(func() (azcore.AccessToken, error) { return azcore.AccessToken{}, nil }),
+	client, err := azservicebus.NewClient("x.servicebus.windows.net",
+		credentialFunc(func() (azcore.AccessToken, error) { return azcore.AccessToken{}, nil }),
 		&azservicebus.ClientOptions{
-			RetryOptions:     azservicebus.RetryOptions{MaxRetries: -1},
-			NewWebSocketConn: func(context.Context, azservicebus.NewWebSocketConnArgs) (net.Conn, error) { return nil, dial },
+			RetryOptions: azservicebus.RetryOptions{MaxRetries: -1},
+			NewWebSocketConn: func(context.Context, azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+				return nil, dial
+			},
 		})
 
 	require.NoError(t, err)
@@ -39,16 +42,21 @@ func peekThrough(t *testing.T, dial error) error {
 	return err
 }
 
-// TestTheCauseThatTheClientHidesIsFound holds the reading of an unexported field against the client
-// in use.
-func TestTheCauseThatTheClientHidesIsFound(t *testing.T) {
+// Verifies the read of an unexported field against the SDK version in use.
+func TestCause_UnwrapsSDKError(t *testing.T) {
 	err := peekThrough(t, tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"})
 	require.IsType(t, &azservicebus.Error{}, err)
 	var record tls.RecordHeaderError
 	require.ErrorAs(t, brokerfault.Cause(err), &record)
 	require.Equal(t, brokerfault.Connection, brokerfault.Of(err))
 
-	err = peekThrough(t, &amqp.ConnError{RemoteErr: &amqp.Error{Condition: amqp.ErrCondInternalError, Description: "The service was unable to process the request."}})
-	require.Equal(t, brokerfault.Broken, brokerfault.Of(err), "the broker answered")
+	err = peekThrough(t, &amqp.ConnError{
+		RemoteErr: &amqp.Error{
+			Condition:   amqp.ErrCondInternalError,
+			Description: "The service was unable to process the request.",
+		},
+	})
+
+	require.Equal(t, brokerfault.Broken, brokerfault.Of(err), "the broker responded")
 	require.Equal(t, "amqp:internal-error: The service was unable to process the request.", brokerfault.Said(err))
 }

@@ -43,12 +43,15 @@ func TestCost_Quantities(t *testing.T) {
 	require.InDelta(t, 5, got["Cosmos DB autoscale"], 1e-9, "a tenth of the peak at least")
 
 	small := l
-	small.Rate, small.Cores = 10, 0.05
+	small.Rate = 10
+	small.Cores = 0.05
 	got = quantities(capacity.PlanFor(small).Cost(capacity.Prices{}))
-	require.Zero(t, got["Container Apps processor"], "less than what is free")
+	require.Zero(t, got["Container Apps processor"], "within the free grant")
 	require.Zero(t, got["Container Apps memory"])
 
-	l.Tier, l.Size, l.Average = capacity.Premium, 100_000, 1000
+	l.Tier = capacity.Premium
+	l.Size = 100_000
+	l.Average = 1000
 	got = quantities(capacity.PlanFor(l).Cost(capacity.Prices{}))
 	require.InDelta(t, 32, got["Service Bus Premium"], 0)
 	require.NotContains(t, got, "Service Bus Standard")
@@ -57,13 +60,18 @@ func TestCost_Quantities(t *testing.T) {
 func TestCost_BillsPer64KB(t *testing.T) {
 	l := load(func(l *capacity.Load) { l.Rate, l.Average, l.Size, l.Outgoing = 1, 1, 100_000, 1 })
 	const month = 730 * 3600
-	require.InDelta(t, 7*month/1e6-13, quantities(capacity.PlanFor(l).Cost(capacity.Prices{}))["operations from 13 to 100 million"], 1e-6,
-		"two each for sent, received and what goes out, and one for the settlement")
+	require.InDelta(t, 7*month/1e6-13,
+		quantities(capacity.PlanFor(l).Cost(capacity.Prices{}))["operations from 13 to 100 million"], 1e-6,
+		"two each for send, receive and outgoing, and one for settlement")
 }
 
 func TestCost_HotKeyIsBilledOnce(t *testing.T) {
 	l := load(func(l *capacity.Load) {
-		l.Rate, l.Average, l.Size, l.Keep, l.Hottest = 4000, 1000, 400, time.Hour, 0.25
+		l.Rate = 4000
+		l.Average = 1000
+		l.Size = 400
+		l.Keep = time.Hour
+		l.Hottest = 0.25
 	})
 	p := capacity.PlanFor(l)
 	require.Equal(t, 3, p.Partitions, "5,000 RU/s, and a third of 15,000")
@@ -72,7 +80,8 @@ func TestCost_HotKeyIsBilledOnce(t *testing.T) {
 }
 
 func TestCost_MarksMissingPrices(t *testing.T) {
-	prices, err := capacity.ReadPrices(strings.NewReader(`{"currency":"EUR","prices":{"storedGigabyte":{"price":0.5}}}`))
+	prices, err := capacity.ReadPrices(
+		strings.NewReader(`{"currency":"EUR","prices":{"storedGigabyte":{"price":0.5}}}`))
 	require.NoError(t, err)
 	var text bytes.Buffer
 	require.NoError(t, capacity.WriteCost(&text, prices.Currency, capacity.PlanFor(load(nil)).Cost(prices)))
@@ -82,10 +91,14 @@ func TestCost_MarksMissingPrices(t *testing.T) {
 }
 
 func TestReadPrices_RejectsInvalidLists(t *testing.T) {
-	for text, says := range map[string]string{`{"prices":{"beer":{"price":1}}}`: "beer", `{"price":{}}`: "price", `[]`: "array",
-		`{"prices":{"coreSecond":{"price":-1}}}`: "negative"} {
+	for text, wantText := range map[string]string{
+		`{"prices":{"beer":{"price":1}}}`:        "beer",
+		`{"price":{}}`:                           "price",
+		`[]`:                                     "array",
+		`{"prices":{"coreSecond":{"price":-1}}}`: "negative",
+	} {
 		_, err := capacity.ReadPrices(strings.NewReader(text))
-		require.ErrorContains(t, err, says)
+		require.ErrorContains(t, err, wantText)
 	}
 }
 
@@ -95,6 +108,7 @@ func TestPrices_HaveSources(t *testing.T) {
 	prices, err := capacity.ReadPrices(bytes.NewReader(file))
 	require.NoError(t, err)
 	require.Equal(t, "USD", prices.Currency)
+
 	for _, tier := range []capacity.Tier{capacity.Standard, capacity.Premium} {
 		for _, i := range capacity.PlanFor(load(func(l *capacity.Load) { l.Tier = tier })).Cost(prices) {
 			require.True(t, i.Known, i.Item)

@@ -13,14 +13,28 @@ import (
 	"github.com/orderworker/orderworker/internal/capacity"
 )
 
-// load is 1,000 messages a second of 1,000 bytes, of which each occupies a slot for 40 ms and
-// everything is planned for use.
+// load returns 1,000 messages per second of 1,000 bytes, at 40 ms each and full utilization.
 func load(change func(*capacity.Load)) capacity.Load {
-	l := capacity.Load{Rate: 1000, Average: 1000, Size: 1000, Documents: 1, Store: 28 * time.Millisecond, Broker: 8 * time.Millisecond,
-		CPU: 400 * time.Microsecond, Slots: 10, Cores: 0.25, Tier: capacity.Standard, Keep: 24 * time.Hour, Fill: 1, WriteCharge: 5}
+	l := capacity.Load{
+		Rate:      1000,
+		Average:   1000,
+		Size:      1000,
+		Documents: 1,
+		Store:     28 * time.Millisecond,
+		Broker:    8 * time.Millisecond,
+		CPU:       400 * time.Microsecond,
+		Slots:     10,
+		Cores:     0.25,
+		Tier:      capacity.Standard,
+		Keep: 24 *
+			time.Hour,
+		Fill:        1,
+		WriteCharge: 5,
+	}
 	if change != nil {
 		change(&l)
 	}
+
 	return l
 }
 
@@ -31,7 +45,7 @@ func need(t *testing.T, p capacity.Plan, resource string) capacity.Need {
 			return n
 		}
 	}
-	require.Fail(t, "no need of "+resource)
+	require.Fail(t, "the plan lacks the resource "+resource)
 	return capacity.Need{}
 }
 
@@ -41,10 +55,15 @@ func TestLoad_SlotTime(t *testing.T) {
 		want   time.Duration
 	}{
 		"half a receive call, delivery and commit": {nil, 40 * time.Millisecond},
-		"the handler":                    {func(l *capacity.Load) { l.Handler = 5 * time.Millisecond }, 45 * time.Millisecond},
-		"a claim":                        {func(l *capacity.Load) { l.Claims = true }, 68 * time.Millisecond},
-		"a send of all messages at once": {func(l *capacity.Load) { l.Outgoing = 3 }, 48 * time.Millisecond},
-		"two receive calls at least":     {func(l *capacity.Load) { l.Store, l.Broker = 5*time.Millisecond, 20*time.Millisecond }, 40 * time.Millisecond},
+		"the handler": {
+			func(l *capacity.Load) { l.Handler = 5 * time.Millisecond }, 45 * time.Millisecond,
+		},
+		"claim":                                {func(l *capacity.Load) { l.Claims = true }, 68 * time.Millisecond},
+		"outgoing messages share a round trip": {func(l *capacity.Load) { l.Outgoing = 3 }, 48 * time.Millisecond},
+		"two receive calls at least": {
+			func(l *capacity.Load) { l.Store, l.Broker = 5*time.Millisecond, 20*time.Millisecond },
+			40 * time.Millisecond,
+		},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, tt.want, load(tt.change).SlotTime()) })
 	}
@@ -56,13 +75,13 @@ func TestLoad_RequestUnits(t *testing.T) {
 		change func(*capacity.Load)
 		want   float64
 	}{
-		"one small document":     {func(l *capacity.Load) { l.Size = 400 }, 5},
-		"two kilobytes":          {nil, 5 + kb},
-		"a hundred kilobytes":    {func(l *capacity.Load) { l.Size = 100*1024 - 600 }, 50},
-		"four documents":         {func(l *capacity.Load) { l.Documents = 4 }, 20},
-		"a claim and its record": {func(l *capacity.Load) { l.Claims = true }, 5 + kb + 15},
-		"a record and an outbox": {func(l *capacity.Load) { l.Outgoing = 1 }, 5 + kb + 5 + 2*(5+kb)},
-		"a claim and an outbox":  {func(l *capacity.Load) { l.Claims, l.Outgoing = true, 2 }, 5 + kb + 15 + 2*(5+2*kb)},
+		"one small document":   {func(l *capacity.Load) { l.Size = 400 }, 5},
+		"two kilobytes":        {nil, 5 + kb},
+		"hundred kilobytes":    {func(l *capacity.Load) { l.Size = 100*1024 - 600 }, 50},
+		"four documents":       {func(l *capacity.Load) { l.Documents = 4 }, 20},
+		"claim and its record": {func(l *capacity.Load) { l.Claims = true }, 5 + kb + 15},
+		"record and an outbox": {func(l *capacity.Load) { l.Outgoing = 1 }, 5 + kb + 5 + 2*(5+kb)},
+		"claim and an outbox":  {func(l *capacity.Load) { l.Claims, l.Outgoing = true, 2 }, 5 + kb + 15 + 2*(5+2*kb)},
 	} {
 		t.Run(name, func(t *testing.T) { require.InDelta(t, tt.want, load(tt.change).RequestUnits(), 1e-9) })
 	}
@@ -77,10 +96,19 @@ func TestPlan_Replicas(t *testing.T) {
 		slotsUse float64
 		coresUse float64
 	}{
-		"slots":                             {func(l *capacity.Load) { l.Tier = capacity.Premium }, 250, "slots", 4, 1, 0.4},
-		"processor":                         {func(l *capacity.Load) { l.Tier, l.CPU = capacity.Premium, 2*time.Millisecond }, 125, "processor", 8, 0.5, 1},
-		"with room":                         {func(l *capacity.Load) { l.Tier, l.Fill = capacity.Premium, 0.8 }, 250, "slots", 5, 0.8, 0.32},
-		"shared by three queues":            {func(l *capacity.Load) { l.Rate, l.Average = 1500, 1500 }, 250, "slots", 6, 1, 0.4},
+		"slots": {
+			func(l *capacity.Load) { l.Tier = capacity.Premium }, 250, "slots", 4, 1, 0.4,
+		},
+		"processor": {
+			func(l *capacity.Load) { l.Tier, l.CPU = capacity.Premium, 2*time.Millisecond }, 125, "processor", 8, 0.5,
+			1,
+		},
+		"with headroom": {
+			func(l *capacity.Load) { l.Tier, l.Fill = capacity.Premium, 0.8 }, 250, "slots", 5, 0.8, 0.32,
+		},
+		"shared by three queues": {
+			func(l *capacity.Load) { l.Rate, l.Average = 1500, 1500 }, 250, "slots", 6, 1, 0.4,
+		},
 		"rounded up for each of two queues": {func(l *capacity.Load) { l.Slots = 14 }, 350, "slots", 4, 40.0 / 56, 0.4},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -103,18 +131,23 @@ func TestPlan_Namespaces(t *testing.T) {
 		namespaces int
 		units      int
 	}{
-		"Standard counts what is sent and received":   {nil, 2, 0},
-		"and what goes out":                           {func(l *capacity.Load) { l.Outgoing = 1 }, 3, 0},
-		"and filter evaluations":                      {func(l *capacity.Load) { l.Filters = 3 }, 5, 0},
-		"and leaves room":                             {func(l *capacity.Load) { l.Fill = 0.5 }, 4, 0},
-		"Premium counts bytes with headers":           {premium, 1, 1},
-		"a small message counts as a kilobyte":        {func(l *capacity.Load) { premium(l); l.Size, l.Rate = 10, 4000 }, 1, 1},
-		"only powers of two are sold":                 {func(l *capacity.Load) { premium(l); l.Rate = 8000 }, 1, 4},
-		"beyond 16 units there is one namespace more": {func(l *capacity.Load) { premium(l); l.Rate = 50_000 }, 2, 32},
-		"connections take a namespace more":           {func(l *capacity.Load) { premium(l); l.Slots, l.Rate = 1, 126_000/7; l.Handler = 240 * time.Millisecond }, 2, 8},
-		"those of senders too": {func(l *capacity.Load) {
+		"Standard counts sends and receives": {nil, 2, 0},
+		"Standard counts outgoing messages":  {func(l *capacity.Load) { l.Outgoing = 1 }, 3, 0},
+		"Standard counts filter evaluations": {func(l *capacity.Load) { l.Filters = 3 }, 5, 0},
+		"Standard leaves headroom":           {func(l *capacity.Load) { l.Fill = 0.5 }, 4, 0},
+		"Premium counts bytes with headers":  {premium, 1, 1},
+		"small message counts as a kilobyte": {func(l *capacity.Load) { premium(l); l.Size, l.Rate = 10, 4000 }, 1, 1},
+		"units are powers of two":            {func(l *capacity.Load) { premium(l); l.Rate = 8000 }, 1, 4},
+		"over 16 units adds a namespace":     {func(l *capacity.Load) { premium(l); l.Rate = 50_000 }, 2, 32},
+		"connections add a namespace": {
+			func(l *capacity.Load) { premium(l); l.Slots, l.Rate = 1, 126_000/7; l.Handler = 240 * time.Millisecond },
+			2, 8,
+		},
+		"sender connections count": {func(l *capacity.Load) {
 			premium(l)
-			l.Slots, l.Outgoing, l.Rate = 1, 1, 10_000
+			l.Slots = 1
+			l.Outgoing = 1
+			l.Rate = 10_000
 			l.Handler = 240 * time.Millisecond
 		}, 2, 8},
 	} {
@@ -130,11 +163,16 @@ func TestPlan_Namespaces(t *testing.T) {
 }
 
 func TestPlan_ReplicaQuota(t *testing.T) {
-	p := capacity.PlanFor(load(func(l *capacity.Load) { l.Tier, l.Rate, l.Handler = capacity.Premium, 10_000, 960*time.Millisecond }))
+	p := capacity.PlanFor(load(func(l *capacity.Load) {
+		l.Tier, l.Rate, l.Handler = capacity.Premium, 10_000, 960*time.Millisecond
+	}))
 	require.Equal(t, 1, p.Namespaces)
 	require.Equal(t, 1000, p.Replicas)
 	require.Equal(t, 1, p.Queues)
-	p = capacity.PlanFor(load(func(l *capacity.Load) { l.Tier, l.Rate, l.Handler = capacity.Premium, 10_001, 960*time.Millisecond }))
+
+	p = capacity.PlanFor(load(func(l *capacity.Load) {
+		l.Tier, l.Rate, l.Handler = capacity.Premium, 10_001, 960*time.Millisecond
+	}))
 	require.Equal(t, 2, p.Queues)
 	require.Equal(t, 1002, p.Replicas, "501 each")
 }
@@ -147,20 +185,40 @@ func TestPlan_Store(t *testing.T) {
 		partitions int
 		tooHot     bool
 	}{
-		"throughput":                                    {func(l *capacity.Load) { small(l); l.Rate = 20_000 }, 100_000, 10, false},
-		"throughput with room":                          {func(l *capacity.Load) { small(l); l.Fill = 0.8 }, 7_000, 1, false},
-		"the least":                                     {func(l *capacity.Load) { small(l); l.Rate, l.Average = 1, 1 }, 1_000, 1, false},
-		"storage":                                       {func(l *capacity.Load) { small(l); l.Keep = 100_000 * time.Second }, 5_000, 2, false},
-		"storage with room":                             {func(l *capacity.Load) { small(l); l.Fill, l.Keep = 0.9, 100_000*time.Second }, 6_000, 3, false},
-		"storage by the average":                        {func(l *capacity.Load) { small(l); l.Average, l.Keep = 400, 100_000*time.Second }, 5_000, 1, false},
-		"storage needs throughput":                      {func(l *capacity.Load) { small(l); l.Keep = 7_000_000 * time.Second }, 70_000, 140, false},
-		"a key that fits":                               {func(l *capacity.Load) { small(l); l.Hottest = 1 }, 5_000, 1, false},
-		"a key that needs more of each partition":       {func(l *capacity.Load) { small(l); l.Hottest = 1; l.Keep = 100_000 * time.Second }, 10_000, 2, false},
-		"a key that leaves little room for others":      {func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 20_000, 0.05 }, 190_000, 19, false},
-		"a key that leaves none":                        {func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 20_000, 0.1 }, 100_000, 10, true},
-		"a key that is all there is":                    {func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 2000, 1 }, 10_000, 1, false},
-		"all of the load on one key, which is too much": {func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 2001, 1 }, 11_000, 2, true},
-		"a key that is too hot":                         {func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 20_000, 0.11 }, 100_000, 10, true},
+		"throughput":               {func(l *capacity.Load) { small(l); l.Rate = 20_000 }, 100_000, 10, false},
+		"throughput with headroom": {func(l *capacity.Load) { small(l); l.Fill = 0.8 }, 7_000, 1, false},
+		"minimum":                  {func(l *capacity.Load) { small(l); l.Rate, l.Average = 1, 1 }, 1_000, 1, false},
+		"storage": {
+			func(l *capacity.Load) { small(l); l.Keep = 100_000 * time.Second }, 5_000, 2, false,
+		},
+		"storage with headroom": {
+			func(l *capacity.Load) { small(l); l.Fill, l.Keep = 0.9, 100_000*time.Second }, 6_000, 3, false,
+		},
+		"storage by the average": {
+			func(l *capacity.Load) { small(l); l.Average, l.Keep = 400, 100_000*time.Second }, 5_000, 1, false,
+		},
+		"storage needs throughput": {
+			func(l *capacity.Load) { small(l); l.Keep = 7_000_000 * time.Second }, 70_000, 140, false,
+		},
+		"key that fits": {func(l *capacity.Load) { small(l); l.Hottest = 1 }, 5_000, 1, false},
+		"hot key raises throughput": {
+			func(l *capacity.Load) { small(l); l.Hottest = 1; l.Keep = 100_000 * time.Second }, 10_000, 2, false,
+		},
+		"hot key adds partitions": {
+			func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 20_000, 0.05 }, 190_000, 19, false,
+		},
+		"hot key fills its partition": {
+			func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 20_000, 0.1 }, 100_000, 10, true,
+		},
+		"single key at the limit": {
+			func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 2000, 1 }, 10_000, 1, false,
+		},
+		"single key over the limit": {
+			func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 2001, 1 }, 11_000, 2, true,
+		},
+		"key that is too hot": {
+			func(l *capacity.Load) { small(l); l.Rate, l.Hottest = 20_000, 0.11 }, 100_000, 10, true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := capacity.PlanFor(load(tt.change))
@@ -177,7 +235,8 @@ func TestLoad_StoredBytes(t *testing.T) {
 	require.InDelta(t, 1600, load(nil).StoredBytes(), 0)
 	require.InDelta(t, 1600+2*460, load(func(l *capacity.Load) { l.Documents = 3 }).StoredBytes(), 0)
 	require.InDelta(t, 1600+620, load(func(l *capacity.Load) { l.Claims = true }).StoredBytes(), 0)
-	require.InDelta(t, 1600+620, load(func(l *capacity.Load) { l.Outgoing = 4 }).StoredBytes(), 0, "the outbox document is deleted")
+	require.InDelta(t, 1600+620, load(func(l *capacity.Load) { l.Outgoing = 4 }).StoredBytes(), 0,
+		"the outbox document is deleted")
 	require.InDelta(t, 138.24, capacity.PlanFor(load(nil)).StoredGB, 1e-9)
 }
 
@@ -187,14 +246,28 @@ func TestPlan_Bottleneck(t *testing.T) {
 		what   string
 		rate   float64
 	}{
-		"a Standard namespace": {nil, "broker operations of a namespace", 500},
-		"at the planned use":   {func(l *capacity.Load) { l.Fill = 0.5 }, "broker operations of a namespace", 250},
-		"a Premium namespace":  {func(l *capacity.Load) { l.Tier = capacity.Premium }, "broker traffic of a namespace", 64e6 / 1300},
-		"a container":          {func(l *capacity.Load) { l.Tier, l.Size, l.Documents = capacity.Premium, 400, 100 }, "request units of a container", 2000},
-		"an app":               {func(l *capacity.Load) { l.Tier, l.Handler, l.Slots = capacity.Premium, 960*time.Millisecond, 1 }, "replicas of an app", 1000},
-		"a hot key":            {func(l *capacity.Load) { l.Size, l.Hottest, l.Keep = 400, 1, time.Minute; l.Rate = 100 }, "broker operations of a namespace", 500},
-		"a hotter key":         {func(l *capacity.Load) { l.Tier, l.Size, l.Hottest, l.Keep = capacity.Premium, 400, 1, time.Minute }, "hottest key of a key", 2000},
-		"a full key": {func(l *capacity.Load) { l.Size, l.Hottest, l.Keep, l.Average = 400, 1, 24*time.Hour, 500 },
+		"Standard namespace": {nil, "broker operations of a namespace", 500},
+		"target utilization": {func(l *capacity.Load) { l.Fill = 0.5 }, "broker operations of a namespace", 250},
+		"Premium namespace": {
+			func(l *capacity.Load) { l.Tier = capacity.Premium }, "broker traffic of a namespace", 64e6 / 1300,
+		},
+		"container": {
+			func(l *capacity.Load) { l.Tier, l.Size, l.Documents = capacity.Premium, 400, 100 },
+			"request units of a container", 2000,
+		},
+		"app": {
+			func(l *capacity.Load) { l.Tier, l.Handler, l.Slots = capacity.Premium, 960*time.Millisecond, 1 },
+			"replicas of an app", 1000,
+		},
+		"hot key": {
+			func(l *capacity.Load) { l.Size, l.Hottest, l.Keep = 400, 1, time.Minute; l.Rate = 100 },
+			"broker operations of a namespace", 500,
+		},
+		"hotter key": {
+			func(l *capacity.Load) { l.Tier, l.Size, l.Hottest, l.Keep = capacity.Premium, 400, 1, time.Minute },
+			"hottest key of a key", 2000,
+		},
+		"full key": {func(l *capacity.Load) { l.Size, l.Hottest, l.Keep, l.Average = 400, 1, 24*time.Hour, 500 },
 			"hottest key stored of a key", 20e9 / 86_400 / 1000 * 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -217,20 +290,24 @@ func TestNextReplicas_Steps(t *testing.T) {
 
 func TestPlan_MessagesPerReplica(t *testing.T) {
 	require.Equal(t, 250, capacity.PlanFor(load(nil)).PerReplica)
-	require.Equal(t, 10, capacity.PlanFor(load(func(l *capacity.Load) { l.Handler = time.Minute })).PerReplica, "but not for fewer than it has slots")
+	require.Equal(t, 10, capacity.PlanFor(load(func(l *capacity.Load) { l.Handler = time.Minute })).PerReplica,
+		"the target is at least the concurrency")
 }
 
 func TestPlan_ScaleFromZero(t *testing.T) {
-	premium := func(l *capacity.Load) { l.Tier, l.Fill = capacity.Premium, 0.8 } // five replicas of 250 messages a second
-	require.Equal(t, capacity.ScaleOut{Until: 55, Drained: 55 + 36_250.0/250, Backlog: 36_250}, capacity.PlanFor(load(premium)).ScaleOut,
-		"25 s with none, 15 s with one and 15 s with four, that are no more than what arrives")
-	require.Zero(t, capacity.PlanFor(load(func(l *capacity.Load) { l.Tier = capacity.Premium })).ScaleOut.Drained, "without room a backlog stays")
+	// five replicas of 250 messages a second
+	premium := func(l *capacity.Load) { l.Tier, l.Fill = capacity.Premium, 0.8 }
+	require.Equal(t, capacity.ScaleOut{Until: 55, Drained: 55 + 36_250.0/250, Backlog: 36_250},
+		capacity.PlanFor(load(premium)).ScaleOut,
+		"25 s with no replica, 15 s with one, and 15 s with four, which only match the arrival rate")
+	require.Zero(t, capacity.PlanFor(load(func(l *capacity.Load) { l.Tier = capacity.Premium })).ScaleOut.Drained,
+		"without headroom the backlog never drains")
+
 	two := capacity.PlanFor(load(func(l *capacity.Load) { l.Slots = 11 })).ScaleOut
 	require.InDelta(t, 40, two.Until, 0, "two queues scale side by side: one replica each, then two")
 	require.InDelta(t, 25_000+(1000-2*275)*15, two.Backlog, 1e-6)
 }
 
-// TestPollInterval_MatchesTemplates compares with the file that the templates are made of.
 func TestPollInterval_MatchesTemplates(t *testing.T) {
 	file, err := os.ReadFile(filepath.Join("..", "..", "infra", "limits.json"))
 	require.NoError(t, err)
@@ -244,7 +321,8 @@ func TestPollInterval_MatchesTemplates(t *testing.T) {
 
 func TestPlan_StorageCanExceedContainerQuota(t *testing.T) {
 	p := capacity.PlanFor(load(func(l *capacity.Load) {
-		l.Rate, l.Average = 20_000, 20_000
+		l.Rate = 20_000
+		l.Average = 20_000
 		l.Tier = capacity.Premium
 		l.Keep = 90 * 24 * time.Hour
 	}))

@@ -141,6 +141,7 @@ func (d deployment) start() (stop func() string) {
 		}
 		return log.String()
 	})
+
 	d.t.Cleanup(func() { stop() })
 	return stop
 }

@@ -90,6 +90,7 @@ func playScenario(d deployment, dir string) map[string]string {
 			outputs[command] = d.run("", command+" -o json")
 		}
 	}
+
 	return outputs
 }
 

@@ -125,6 +125,7 @@ func acceptsHidden(t *testing.T, line string) bool {
 		out, _ := current.command(t, []string{name + `="x"`}, "orderworker", "run").CombinedOutput()
 		return strings.Contains(string(out), "quote")
 	}
+
 	return false
 }
 
@@ -174,8 +175,10 @@ func (s surface) addSources(t *testing.T, v version) {
 				s.add(strings.Replace(d.kind, "FILE", path, 1), name)
 			}
 		}
+
 		return nil
 	})
+
 	require.NoError(t, err)
 }
 

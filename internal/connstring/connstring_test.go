@@ -8,19 +8,30 @@ import (
 	"github.com/orderworker/orderworker/internal/connstring"
 )
 
-func TestAConnectionStringIsRead(t *testing.T) {
+func TestParse_ReadsAllForms(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name, text string
 		want       connstring.ConnectionString
 		address    string
 	}{
-		{"of the portal", "Endpoint=sb://shop.servicebus.windows.net/;SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0=;EntityPath=orders",
-			connstring.ConnectionString{Host: "shop.servicebus.windows.net", KeyName: "k", Key: "c2VjcmV0=", EntityPath: "orders"}, "shop.servicebus.windows.net:5671"},
-		{"of an emulator", "Endpoint=sb://localhost;SharedAccessKeyName=k;SharedAccessKey=s;UseDevelopmentEmulator=true;",
+		{
+			"from the portal",
+			"Endpoint=sb://shop.servicebus.windows.net/;SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0=;EntityPath=orders",
+			connstring.ConnectionString{
+				Host:       "shop.servicebus.windows.net",
+				KeyName:    "k",
+				Key:        "c2VjcmV0=",
+				EntityPath: "orders",
+			}, "shop.servicebus.windows.net:5671",
+		},
+		{"emulator", "Endpoint=sb://localhost;SharedAccessKeyName=k;SharedAccessKey=s;UseDevelopmentEmulator=true;",
 			connstring.ConnectionString{Host: "localhost", KeyName: "k", Key: "s", Emulator: true}, "localhost:5672"},
-		{"of an emulator with a port", "Endpoint=sb://[::1]:5673;SharedAccessKeyName=k;SharedAccessKey=s;UseDevelopmentEmulator=true",
-			connstring.ConnectionString{Host: "[::1]:5673", KeyName: "k", Key: "s", Emulator: true}, "[::1]:5673"},
+		{
+			"emulator with port",
+			"Endpoint=sb://[::1]:5673;SharedAccessKeyName=k;SharedAccessKey=s;UseDevelopmentEmulator=true",
+			connstring.ConnectionString{Host: "[::1]:5673", KeyName: "k", Key: "s", Emulator: true}, "[::1]:5673",
+		},
 		{"with a signature", "endpoint=sb://a.test;sharedaccesssignature=SharedAccessSignature sr=a&sig=b",
 			connstring.ConnectionString{Host: "a.test", Signature: "SharedAccessSignature sr=a&sig=b"}, "a.test:5671"},
 	} {
@@ -34,7 +45,7 @@ func TestAConnectionStringIsRead(t *testing.T) {
 	}
 }
 
-func TestAFaultOfAConnectionStringRepeatsNoneOfIt(t *testing.T) {
+func TestParse_ErrorsOmitInput(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]error{
 		"":            connstring.ErrEndpoint,

@@ -21,10 +21,17 @@ import (
 )
 
 func TestReprocess_CommitsThenRemoves(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("MaxDeliveryCountExceeded", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("MaxDeliveryCountExceeded", message("m1", `{"a":1}`))
 		out := w.act(command(deadletter.Reprocess), n)
-		require.Equal(t, []deadletter.Outcome{{Sequence: n, MessageID: "m1", Action: deadletter.Reprocess, Verdict: deadletter.NeverApplied, Result: deadletter.Applied}}, out)
+		require.Equal(t, []deadletter.Outcome{{
+			Sequence:  n,
+			MessageID: "m1",
+			Action:    deadletter.Reprocess,
+			Verdict:   deadletter.NeverApplied,
+			Result:    deadletter.Applied,
+		}}, out)
+
 		require.Equal(t, 1, w.mem.Creations("m1"))
 		require.Zero(t, w.count("orders").Total(), "nothing was sent, and the dead letter is gone")
 		require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Done}, w.journal.states(n))
@@ -34,15 +41,16 @@ func TestReprocess_CommitsThenRemoves(t *testing.T) {
 		require.Equal(t, deadletter.NeverApplied, e.Verdict)
 		require.NotEmpty(t, e.ArrivedHash)
 		require.Equal(t, "MaxDeliveryCountExceeded", e.Reason)
+
 		again := w.act(command(deadletter.Reprocess), n)
 		require.Equal(t, deadletter.Absent, again[0].Result)
 	})
 }
 
 func TestReprocess_DuplicateOnlyRemoves(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		w.apply("m1", `{"a":1}`)
-		n := w.bury("X", message("m1", `{"a":1.0}`))
+		n := w.deadLetter("X", message("m1", `{"a":1.0}`))
 		require.Equal(t, deadletter.Duplicate, w.act(command(deadletter.Reprocess), n)[0].Result)
 		require.Equal(t, 1, w.mem.Creations("m1"))
 		require.Zero(t, w.count(dead).Total())
@@ -50,11 +58,11 @@ func TestReprocess_DuplicateOnlyRemoves(t *testing.T) {
 }
 
 func TestReprocess_KeepsUncommittedMessage(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		w.apply("taken", `{"a":1}`)
-		taken := w.bury("ContentConflict", message("taken", `{"a":2}`))
-		broken := w.bury("NotJSON", message("broken", `no`))
-		rejected := w.bury("TestRejects", message("rejected", `{"Reject":"for the test"}`))
+		taken := w.deadLetter("ContentConflict", message("taken", `{"a":2}`))
+		broken := w.deadLetter("NotJSON", message("broken", `no`))
+		rejected := w.deadLetter("TestRejects", message("rejected", `{"Reject":"for the test"}`))
 		for _, out := range w.act(command(deadletter.Reprocess), taken, broken) {
 			require.Equal(t, deadletter.Refused, out.Result)
 			require.NotEmpty(t, out.Detail)
@@ -63,7 +71,8 @@ func TestReprocess_KeepsUncommittedMessage(t *testing.T) {
 		out := w.act(command(deadletter.Reprocess), rejected)[0]
 		require.Equal(t, deadletter.Rejected, out.Result)
 		require.Equal(t, "TestRejects: for the test", out.Detail)
-		require.Equal(t, servicebus.Counts{Active: 3, Bytes: w.count(dead).Bytes}, w.count(dead), "all locks are released")
+		require.Equal(t, servicebus.Counts{Active: 3, Bytes: w.count(dead).Bytes}, w.count(dead),
+			"all locks are released")
 		require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Failed}, w.journal.states(rejected))
 		require.Empty(t, w.journal.states(taken), "a refused action is not journalled")
 		require.Equal(t, 1, w.mem.Len())
@@ -71,13 +80,14 @@ func TestReprocess_KeepsUncommittedMessage(t *testing.T) {
 }
 
 func TestDiscard_JournalsFirst(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		w.apply("m1", `{"a":1}`)
-		n := w.bury("X", message("m1", `{"a":1}`))
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		w.journal.Fail = func(deadletter.Entry) error { return errTest }
 		out := w.act(command(deadletter.Discard), n)[0]
 		require.Equal(t, deadletter.Broken, out.Result)
 		require.Equal(t, 1, w.count(dead).Active, "an action that cannot be journalled has no effect")
+
 		w.journal.Fail = nil
 		require.Equal(t, deadletter.Discarded, w.act(command(deadletter.Discard), n)[0].Result)
 		require.Zero(t, w.count(dead).Total())
@@ -85,11 +95,12 @@ func TestDiscard_JournalsFirst(t *testing.T) {
 }
 
 func TestDiscard_UnappliedNeedsAcknowledgement(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		out := w.act(command(deadletter.Discard), n)[0]
 		require.Equal(t, deadletter.Refused, out.Result)
 		require.Contains(t, out.Detail, "Discarding it means")
+
 		o := command(deadletter.Discard)
 		o.Choice.Acknowledged = true
 		require.Equal(t, deadletter.Discarded, w.act(o, n)[0].Result)
@@ -98,8 +109,8 @@ func TestDiscard_UnappliedNeedsAcknowledgement(t *testing.T) {
 }
 
 func TestAct_RequiresJournal(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		review := deadletter.NewReviewer(w.broker(), w.pipeline, nil, w.settings)
 		out, err := review.Act(t.Context(), command(deadletter.Reprocess), n)
 		require.NoError(t, err)
@@ -109,14 +120,15 @@ func TestAct_RequiresJournal(t *testing.T) {
 }
 
 func TestAct_SkipsChangedVerdict(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		w.apply("m1", `{"a":2}`)
 		o := command(deadletter.Reprocess)
 		o.Expect = deadletter.NeverApplied
 		out := w.act(o, n)[0]
 		require.Equal(t, deadletter.Skipped, out.Result)
 		require.Equal(t, "The verdict changed from never-applied to conflict.", out.Detail)
+
 		o = command(deadletter.Discard)
 		o.Expect = deadletter.AlreadyApplied
 		require.Equal(t, deadletter.Skipped, w.act(o, n)[0].Result)
@@ -127,9 +139,12 @@ func TestAct_SkipsChangedVerdict(t *testing.T) {
 // resubmittable has every field that a message can have.
 func resubmittable(id string, body func(*amqp.Message)) *amqp.Message {
 	m := full()
-	m.Header.DeliveryCount, m.DeliveryAnnotations = 0, nil
+	m.Header.DeliveryCount = 0
+	m.DeliveryAnnotations = nil
 	m.Annotations = amqp.Annotations{"own": int32(1), "x-opt-partition-key": "s1"}
-	m.Properties.MessageID, m.Properties.AbsoluteExpiryTime, m.Properties.CreationTime = id, nil, nil
+	m.Properties.MessageID = id
+	m.Properties.AbsoluteExpiryTime = nil
+	m.Properties.CreationTime = nil
 	m.ApplicationProperties = map[string]any{"tenant": "t1", "a": nil, "b": "", "c": "x", "int": int32(1), "bool": true}
 	m.Data = nil
 	body(m)
@@ -145,15 +160,16 @@ func TestResubmit_SendsIdenticalCopy(t *testing.T) {
 		"r5": func(m *amqp.Message) { m.Value = []byte(`{"a":1}`) },
 	}
 
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		var sequences []int64
 		for id, body := range bodies {
-			sequences = append(sequences, w.bury("BodyNotObject", resubmittable(id, body)))
+			sequences = append(sequences, w.deadLetter("BodyNotObject", resubmittable(id, body)))
 		}
 
 		for _, out := range w.act(command(deadletter.Resubmit), sequences...) {
 			require.Equal(t, deadletter.Resubmitted, out.Result, out.Detail)
-			require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Sent, deadletter.Done}, w.journal.states(out.Sequence))
+			require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Sent, deadletter.Done},
+				w.journal.states(out.Sequence))
 		}
 
 		require.Zero(t, w.count(dead).Total())
@@ -164,11 +180,13 @@ func TestResubmit_SendsIdenticalCopy(t *testing.T) {
 			id, _ := l.MessageID()
 			want := deadletter.Parse(encode(t, resubmittable(id, bodies[id]))).Message
 			at := m.ApplicationProperties[deadletter.PropertyResubmitAt]
-			want.ApplicationProperties[deadletter.PropertyResubmitCount], want.ApplicationProperties[deadletter.PropertyResubmitAt] = int32(1), at
+			want.ApplicationProperties[deadletter.PropertyResubmitCount] = int32(1)
+			want.ApplicationProperties[deadletter.PropertyResubmitAt] = at
 			require.IsType(t, time.Time{}, at)
 			require.Equal(t, want.ApplicationProperties, m.ApplicationProperties)
 			require.Equal(t, want.Properties, m.Properties)
-			require.Equal(t, []any{want.Data, want.Value, want.Sequence, want.Footer}, []any{m.Data, m.Value, m.Sequence, m.Footer})
+			require.Equal(t, []any{want.Data, want.Value, want.Sequence, want.Footer},
+				[]any{m.Data, m.Value, m.Sequence, m.Footer})
 			require.Equal(t, want.Header.TTL, m.Header.TTL)
 			require.Equal(t, "s1", m.Annotations["x-opt-partition-key"])
 			require.Equal(t, int32(1), m.Annotations["own"])
@@ -178,15 +196,20 @@ func TestResubmit_SendsIdenticalCopy(t *testing.T) {
 
 func TestResubmit_RejectedWithinDuplicateWindow(t *testing.T) {
 	detect := func(q *servicebus.Queue) {
-		q.RequiresDuplicateDetection, q.DuplicateDetectionHistoryTimeWindow = true, 10*time.Minute
+		q.RequiresDuplicateDetection = true
+		q.DuplicateDetectionHistoryTimeWindow = 10 * time.Minute
 	}
-	inBubble(t, setup{queue: detect, settings: func(s *deadletter.Settings) { s.Duplicates = tenMin }}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{
+		queue:    detect,
+		settings: func(s *deadletter.Settings) { s.Duplicates = tenMin },
+	}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		time.Sleep(5 * time.Minute)
 		out := w.act(command(deadletter.Resubmit), n)[0]
 		require.Equal(t, deadletter.Refused, out.Result)
 		require.Contains(t, out.Detail, "Duplicate detection remembers")
 		require.Equal(t, 1, w.count(dead).Active)
+
 		time.Sleep(5*time.Minute + time.Second)
 		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), n)[0].Result)
 		require.Equal(t, 1, w.count("orders").Active, "the broker accepted the copy")
@@ -194,7 +217,7 @@ func TestResubmit_RejectedWithinDuplicateWindow(t *testing.T) {
 }
 
 func TestResubmit_ExpiredNeedsNewTTL(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		m := message("m1", `{"a":1}`)
 		m.Header = &amqp.MessageHeader{TTL: 2 * time.Minute}
 		n, err := w.SendEncoded("orders", encode(t, m))
@@ -202,6 +225,7 @@ func TestResubmit_ExpiredNeedsNewTTL(t *testing.T) {
 		time.Sleep(24 * time.Hour)
 		require.Equal(t, "TTLExpiredException", w.list(deadletter.Filter{})[0].DeadLetter.Reason())
 		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Resubmit), n)[0].Result)
+
 		o := command(deadletter.Resubmit)
 		o.Choice.NewTTL = deadletter.TTL(time.Hour)
 		require.Equal(t, deadletter.Resubmitted, w.act(o, n)[0].Result)
@@ -222,20 +246,24 @@ func TestResubmit_DropsAddedPropertiesIfTooLarge(t *testing.T) {
 		"too large":                        {limit - 30, deadletter.Refused, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{broker: func(o *servicebus.Options) { o.MaxMessageSize = limit }}, func(t *testing.T, w *world) {
-				n := w.bury(strings.Repeat("r", 4096), message("m1", `{"a":"`+strings.Repeat("x", tt.body-8)+`"}`))
-				out := w.act(command(deadletter.Resubmit), n)[0]
-				require.Equal(t, tt.want, out.Result, out.Detail)
-				for _, m := range w.messages("orders") {
-					_, counted := m.Message.ApplicationProperties[deadletter.PropertyResubmitCount]
-					require.Equal(t, tt.counted, counted)
-				}
-				if tt.want == deadletter.Refused {
-					require.Contains(t, out.Detail, "Reprocess it in place")
-					require.Equal(t, 1, w.count(dead).Active)
-					require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result)
-				}
-			})
+			inBubble(t, setup{broker: func(o *servicebus.Options) { o.MaxMessageSize = limit }},
+				func(t *testing.T, w *fixture) {
+					n := w.deadLetter(strings.Repeat("r", 4096),
+						message("m1", `{"a":"`+strings.Repeat("x", tt.body-8)+`"}`))
+					out := w.act(command(deadletter.Resubmit), n)[0]
+					require.Equal(t, tt.want, out.Result, out.Detail)
+
+					for _, m := range w.messages("orders") {
+						_, counted := m.Message.ApplicationProperties[deadletter.PropertyResubmitCount]
+						require.Equal(t, tt.counted, counted)
+					}
+
+					if tt.want == deadletter.Refused {
+						require.Contains(t, out.Detail, "Reprocess it in place")
+						require.Equal(t, 1, w.count(dead).Active)
+						require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result)
+					}
+				})
 		})
 	}
 }
@@ -250,8 +278,8 @@ func TestResubmit_RecoversFromLostSendResponse(t *testing.T) {
 		"copy lost":     {fault.On(history.Send).Before(fault.DropReply()), deadletter.Broken, 0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{}, func(t *testing.T, w *world) {
-				n := w.bury("X", message("m1", `{"a":1}`))
+			inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+				n := w.deadLetter("X", message("m1", `{"a":1}`))
 				w.faults.Add(tt.rule)
 				out := w.act(command(deadletter.Resubmit), n)[0]
 				require.Equal(t, tt.want, out.Result, out.Detail)
@@ -269,8 +297,8 @@ func TestAct_RecoversFromLostCompleteResponse(t *testing.T) {
 		"no response":       fault.On(history.Complete).After(fault.Action{Kind: fault.Silence}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{}, func(t *testing.T, w *world) {
-				n := w.bury("X", message("m1", `{"a":1}`))
+			inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+				n := w.deadLetter("X", message("m1", `{"a":1}`))
 				w.faults.Add(rule)
 				require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result)
 				require.Zero(t, w.count(dead).Total())
@@ -281,23 +309,26 @@ func TestAct_RecoversFromLostCompleteResponse(t *testing.T) {
 }
 
 func TestAct_ReportsFailedRemoval(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		w.faults.Add(fault.On(history.Complete).Always().Before(fault.Reply(500, 0)))
 		out := w.act(command(deadletter.Reprocess), n)[0]
 		require.Equal(t, deadletter.Broken, out.Result)
 		require.Contains(t, out.Detail, "The documents are stored, but the dead letter is still there")
 		require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Failed}, w.journal.states(n))
+
 		w.faults.Clear()
-		require.Equal(t, deadletter.Duplicate, w.act(command(deadletter.Reprocess), n)[0].Result, "a repeat only removes the dead letter")
+		require.Equal(t, deadletter.Duplicate, w.act(command(deadletter.Reprocess), n)[0].Result,
+			"a repeat only removes the dead letter")
 	})
 }
 
 func TestResubmit_ResumesWithoutResending(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		w.faults.Add(fault.On(history.Complete).Always().Before(fault.Reply(500, 0)))
 		require.Equal(t, deadletter.Broken, w.act(command(deadletter.Resubmit), n)[0].Result)
+
 		w.faults.Clear()
 		out := w.act(command(deadletter.Resubmit), n)[0]
 		require.Equal(t, deadletter.Resubmitted, out.Result)
@@ -308,14 +339,14 @@ func TestResubmit_ResumesWithoutResending(t *testing.T) {
 }
 
 func TestLocks_PreserveEarlierMessages(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		const n = 600
 		for i := range n {
 			_, err := w.SendEncoded("orders", encode(t, message(fmt.Sprint(i), `{"a":1}`)))
 			require.NoError(t, err)
 		}
 
-		w.buryAll("X")
+		w.deadLetterAll("X")
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), 500)[0].Result)
 		require.Equal(t, servicebus.Counts{Active: n - 1, Bytes: w.count(dead).Bytes}, w.count(dead))
 		left, err := w.Messages(dead)
@@ -330,12 +361,12 @@ func TestLocks_PreserveEarlierMessages(t *testing.T) {
 }
 
 func TestLocks_StopAtLimit(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for i := range 300 {
 			_, err := w.SendEncoded("orders", encode(t, message(fmt.Sprint(i), `{"a":1}`)))
 			require.NoError(t, err)
 		}
-		w.buryAll("X")
+		w.deadLetterAll("X")
 		c := command(deadletter.Reprocess)
 		c.LockLimit = 100
 		_, err := w.review.Act(t.Context(), c, 290)
@@ -345,9 +376,9 @@ func TestLocks_StopAtLimit(t *testing.T) {
 }
 
 func TestLocks_RenewedDuringSlowStore(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		first := w.bury("X", message("a", `{"a":1}`))
-		n := w.bury("X", message("b", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		first := w.deadLetter("X", message("a", `{"a":1}`))
+		n := w.deadLetter("X", message("b", `{"a":1}`))
 		w.store.Down(&worker.UnavailableError{Cause: errors.New("503")})
 		w.patience = 20 * time.Minute
 		done := make(chan []deadletter.Outcome)
@@ -355,6 +386,7 @@ func TestLocks_RenewedDuringSlowStore(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()
 		require.Equal(t, 2, w.count(dead).Locked, "locks are held during the outage")
+
 		w.store.Up()
 		require.Equal(t, deadletter.Applied, (<-done)[0].Result)
 		require.Zero(t, w.history.Count(func(e history.Event) bool { return e.Op == history.LockExpired }))
@@ -363,21 +395,23 @@ func TestLocks_RenewedDuringSlowStore(t *testing.T) {
 	})
 }
 
-// forgetful loses its first lock and, like Service Bus, fails any renewal that includes it.
-type forgetful struct {
+// lockLosingBroker loses its first lock and, like Service Bus, fails any renewal that includes it.
+type lockLosingBroker struct {
 	deadletter.Broker
 	lost []deadletter.LockToken
 }
 
-func (f *forgetful) Lock(ctx context.Context, most int, wait time.Duration) ([]deadletter.LockedMessage, error) {
-	locked, err := f.Broker.Lock(ctx, most, wait)
+func (f *lockLosingBroker) Lock(
+	ctx context.Context, limit int, wait time.Duration,
+) ([]deadletter.LockedMessage, error) {
+	locked, err := f.Broker.Lock(ctx, limit, wait)
 	if f.lost == nil && len(locked) > 0 {
 		f.lost = []deadletter.LockToken{locked[0].Lock}
 	}
 	return locked, err
 }
 
-func (f *forgetful) Renew(ctx context.Context, locks []deadletter.LockToken) error {
+func (f *lockLosingBroker) Renew(ctx context.Context, locks []deadletter.LockToken) error {
 	if slices.Contains(locks, f.lost[0]) {
 		return deadletter.ErrLockLost
 	}
@@ -385,10 +419,10 @@ func (f *forgetful) Renew(ctx context.Context, locks []deadletter.LockToken) err
 }
 
 func TestLocks_LostLockSparesOthers(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.bury("X", message("a", `{"a":1}`))
-		n := w.bury("X", message("b", `{"a":1}`))
-		w.review = deadletter.NewReviewer(&forgetful{Broker: w.broker()}, w.pipeline, w.journal, w.settings)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.deadLetter("X", message("a", `{"a":1}`))
+		n := w.deadLetter("X", message("b", `{"a":1}`))
+		w.review = deadletter.NewReviewer(&lockLosingBroker{Broker: w.broker()}, w.pipeline, w.journal, w.settings)
 		w.store.Down(&worker.UnavailableError{Cause: errors.New("503")})
 		time.AfterFunc(10*time.Minute, w.store.Up)
 		w.patience = 20 * time.Minute
@@ -398,15 +432,16 @@ func TestLocks_LostLockSparesOthers(t *testing.T) {
 }
 
 func TestLocks_WaitForOtherHolder(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		other := w.broker()
 		held, err := other.Lock(t.Context(), 1, time.Second)
 		require.NoError(t, err)
 		require.Len(t, held, 1)
-		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result, "the other lock expires within the wait limit")
+		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result,
+			"the other lock expires within the wait limit")
 
-		n = w.bury("X", message("m2", `{"a":1}`))
+		n = w.deadLetter("X", message("m2", `{"a":1}`))
 		held, err = other.Lock(t.Context(), 1, time.Second)
 		require.NoError(t, err)
 		stop := make(chan struct{})
@@ -429,8 +464,8 @@ func TestLocks_WaitForOtherHolder(t *testing.T) {
 }
 
 func TestAct_ConcurrentOperatorsApplyOnce(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		results := make(chan deadletter.Result, 2)
 		for range 2 {
 			review := w.reviewer()
@@ -449,11 +484,11 @@ func TestAct_ConcurrentOperatorsApplyOnce(t *testing.T) {
 	})
 }
 
-// late simulates another operator removing each message right after it is locked.
-type late struct{ deadletter.Broker }
+// racedBroker simulates another operator removing each message right after it is locked.
+type racedBroker struct{ deadletter.Broker }
 
-func (l late) Lock(ctx context.Context, most int, wait time.Duration) ([]deadletter.LockedMessage, error) {
-	locked, err := l.Broker.Lock(ctx, most, wait)
+func (l racedBroker) Lock(ctx context.Context, limit int, wait time.Duration) ([]deadletter.LockedMessage, error) {
+	locked, err := l.Broker.Lock(ctx, limit, wait)
 	for _, m := range locked {
 		err = errors.Join(err, l.Complete(ctx, m.Lock))
 	}
@@ -461,9 +496,9 @@ func (l late) Lock(ctx context.Context, most int, wait time.Duration) ([]deadlet
 }
 
 func TestAct_ConcurrentRemovalIsNotFailure(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
-		w.review = deadletter.NewReviewer(late{w.broker()}, w.pipeline, w.journal, w.settings)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
+		w.review = deadletter.NewReviewer(racedBroker{w.broker()}, w.pipeline, w.journal, w.settings)
 		require.Equal(t, deadletter.Absent, w.act(command(deadletter.Reprocess), n)[0].Result)
 	})
 }

@@ -18,10 +18,14 @@ import (
 )
 
 // plan makes a plan and round-trips it through a file.
-func (w *world) plan(p deadletter.Planning) (deadletter.PlanHeader, []deadletter.PlanStep, deadletter.PlanSummary) {
+func (w *fixture) plan(p deadletter.Planning) (deadletter.PlanHeader, []deadletter.PlanStep, deadletter.PlanSummary) {
 	w.t.Helper()
 	var b bytes.Buffer
-	plan, s, err := w.review.Plan(w.t.Context(), deadletter.PlanHeader{ID: "p1", CreatedAt: time.Now(), CreatedBy: "ann"}, p)
+	plan, s, err := w.review.Plan(w.t.Context(), deadletter.PlanHeader{
+		ID:        "p1",
+		CreatedAt: time.Now(),
+		CreatedBy: "ann",
+	}, p)
 	require.NoError(w.t, err)
 	require.NoError(w.t, plan.Write(&b))
 	plan, err = deadletter.ReadPlan(&b)
@@ -33,48 +37,60 @@ func application(steps []deadletter.PlanStep) deadletter.Application {
 	return deadletter.Application{Command: deadletter.Command{Actor: "ann", Why: "ticket 7", Plan: "p1"}, Steps: steps}
 }
 
-func (w *world) applyPlan(a deadletter.Application) deadletter.Summary {
+func (w *fixture) applyPlan(a deadletter.Application) deadletter.Summary {
 	w.t.Helper()
 	s, err := w.review.Apply(w.t.Context(), a)
 	require.NoError(w.t, err)
 	return s
 }
 
-// mixed buries twelve messages of four kinds.
-func (w *world) mixed() {
+// seedMixed dead-letters twelve messages of four kinds.
+func (w *fixture) seedMixed() {
 	for i := range 3 {
 		w.apply(fmt.Sprint("applied", i), `{"a":1}`)
 		w.apply(fmt.Sprint("taken", i), `{"a":1}`)
-		w.bury("MaxDeliveryCountExceeded", message(fmt.Sprint("applied", i), `{"a":1}`))
-		w.bury("ContentConflict", message(fmt.Sprint("taken", i), `{"a":2}`))
-		w.bury("MaxDeliveryCountExceeded", message(fmt.Sprint("never", i), `{"a":3}`))
-		w.bury("NotJSON", message(fmt.Sprint("broken", i), `no`))
+		w.deadLetter("MaxDeliveryCountExceeded", message(fmt.Sprint("applied", i), `{"a":1}`))
+		w.deadLetter("ContentConflict", message(fmt.Sprint("taken", i), `{"a":2}`))
+		w.deadLetter("MaxDeliveryCountExceeded", message(fmt.Sprint("never", i), `{"a":3}`))
+		w.deadLetter("NotJSON", message(fmt.Sprint("broken", i), `no`))
 	}
 }
 
 func TestPlan_IsReadOnly(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.mixed()
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMixed()
 		before := w.count(dead)
 		_, steps, s := w.plan(deadletter.Planning{})
 		require.Len(t, steps, 6)
 		require.Equal(t, deadletter.PlanSummary{Seen: 12, Steps: 6, Counts: []deadletter.PlanCount{
-			{Verdict: deadletter.AlreadyApplied, Reason: "MaxDeliveryCountExceeded", Action: deadletter.Discard, Count: 3},
+			{
+				Verdict: deadletter.AlreadyApplied,
+				Reason:  "MaxDeliveryCountExceeded",
+				Action:  deadletter.Discard,
+				Count:   3,
+			},
 			{Verdict: deadletter.Conflict, Reason: "ContentConflict", LeftOut: "an operator must decide", Count: 3},
-			{Verdict: deadletter.NeverApplied, Reason: "MaxDeliveryCountExceeded", Action: deadletter.Reprocess, Count: 3},
+			{
+				Verdict: deadletter.NeverApplied,
+				Reason:  "MaxDeliveryCountExceeded",
+				Action:  deadletter.Reprocess,
+				Count:   3,
+			},
 			{Verdict: deadletter.Unreadable, Reason: "NotJSON", LeftOut: "an operator must decide", Count: 3},
 		}}, s)
+
 		require.Equal(t, before, w.count(dead))
 		require.Empty(t, w.journal.All())
 	})
 }
 
 func TestPlan_LeavesOutDisallowedActions(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.mixed()
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMixed()
 		count := func(p deadletter.Planning) map[string]int {
 			_, steps, s := w.plan(p)
 			require.Len(t, steps, s.Steps)
+
 			got := map[string]int{}
 			for _, c := range s.Counts {
 				got[string(c.Verdict)+" "+c.LeftOut] += c.Count
@@ -82,23 +98,40 @@ func TestPlan_LeavesOutDisallowedActions(t *testing.T) {
 			return got
 		}
 
-		require.Equal(t, map[string]int{"never-applied ": 3, "already-applied the action is not allowed for it": 3, "conflict the action is not allowed for it": 3, "unreadable the action is not allowed for it": 3},
+		require.Equal(t, map[string]int{
+			"never-applied ": 3,
+			"already-applied the action is not allowed for it": 3,
+			"conflict the action is not allowed for it":        3,
+			"unreadable the action is not allowed for it":      3,
+		},
 			count(deadletter.Planning{Action: deadletter.Resubmit}))
+
 		warned := "the action carries a warning that was not acknowledged"
-		discards := deadletter.Planning{Action: deadletter.Discard, Filter: deadletter.Filter{Kinds: []deadletter.Kind{deadletter.Conflict}}}
+		discards := deadletter.Planning{
+			Action: deadletter.Discard,
+			Filter: deadletter.Filter{Kinds: []deadletter.Kind{deadletter.Conflict}},
+		}
 		require.Equal(t, map[string]int{"conflict " + warned: 3}, count(discards))
+
 		discards.Choice.Acknowledged = true
 		require.Equal(t, map[string]int{"conflict ": 3}, count(discards))
-		require.Equal(t, map[string]int{"already-applied ": 1, "already-applied the plan has reached its maximum size": 2, "never-applied ": 1, "never-applied the plan has reached its maximum size": 2,
-			"conflict an operator must decide": 3, "unreadable an operator must decide": 3}, count(deadletter.Planning{Most: 2}))
+		require.Equal(t, map[string]int{
+			"already-applied ": 1,
+			"already-applied the plan has reached its maximum size": 2,
+			"never-applied ": 1,
+			"never-applied the plan has reached its maximum size": 2,
+			"conflict an operator must decide":                    3,
+			"unreadable an operator must decide":                  3,
+		},
+			count(deadletter.Planning{Most: 2}))
 	})
 }
 
 func TestApply_IsIdempotent(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.mixed()
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMixed()
 		_, steps, _ := w.plan(deadletter.Planning{})
-		w.bury("MaxDeliveryCountExceeded", message("later", `{"a":1}`))
+		w.deadLetter("MaxDeliveryCountExceeded", message("later", `{"a":1}`))
 		var last deadletter.Summary
 		a := application(steps)
 		a.Progress = func(p deadletter.Summary) { last = p }
@@ -108,6 +141,7 @@ func TestApply_IsIdempotent(t *testing.T) {
 		require.Equal(t, deadletter.Summary{Steps: 6, Counts: s.Counts}, last)
 		require.Equal(t, 7, w.count(dead).Active, "conflicts, unreadable messages and later arrivals remain")
 		require.Len(t, w.journal.All(), 12)
+
 		for _, e := range w.journal.All() {
 			require.Equal(t, []string{"p1", "ann", "ticket 7"}, []string{e.Plan, e.Actor, e.Why})
 		}
@@ -119,8 +153,8 @@ func TestApply_IsIdempotent(t *testing.T) {
 }
 
 func TestApply_SkipsChangedVerdict(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.mixed()
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMixed()
 		_, steps, _ := w.plan(deadletter.Planning{})
 		w.apply("never0", `{"a":99}`)
 		w.apply("never1", `{"a":3}`)
@@ -130,8 +164,14 @@ func TestApply_SkipsChangedVerdict(t *testing.T) {
 		var dryRun []deadletter.Outcome
 		require.NoError(t, w.review.DryRun(t.Context(), a, func(o deadletter.Outcome) { dryRun = append(dryRun, o) }))
 		s := w.applyPlan(a)
-		require.Equal(t, map[deadletter.Result]int{deadletter.Discarded: 3, deadletter.Applied: 1, deadletter.Duplicate: 1, deadletter.Skipped: 1}, s.Counts,
+		require.Equal(t, map[deadletter.Result]int{
+			deadletter.Discarded: 3,
+			deadletter.Applied:   1,
+			deadletter.Duplicate: 1,
+			deadletter.Skipped:   1,
+		}, s.Counts,
 			"one became a conflict, and one a duplicate that only needs removing")
+
 		would := map[deadletter.Result]int{}
 		for _, o := range dryRun {
 			would[o.Result]++
@@ -143,31 +183,38 @@ func TestApply_SkipsChangedVerdict(t *testing.T) {
 }
 
 func TestApply_DetectsRecreatedQueue(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("new", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("new", `{"a":1}`))
 		enqueued := w.messages(dead)[0].EnqueuedAt
 		for id, at := range map[string]time.Time{"old": enqueued, "new": noon} {
-			s := w.applyPlan(application([]deadletter.PlanStep{{Sequence: n, Action: deadletter.Reprocess, Verdict: deadletter.NeverApplied, MessageID: id, EnqueuedAt: at}}))
+			s := w.applyPlan(application([]deadletter.PlanStep{{
+				Sequence:   n,
+				Action:     deadletter.Reprocess,
+				Verdict:    deadletter.NeverApplied,
+				MessageID:  id,
+				EnqueuedAt: at,
+			}}))
 			require.Equal(t, map[deadletter.Result]int{deadletter.Skipped: 1}, s.Counts)
 		}
+
 		require.Zero(t, w.mem.Len())
 	})
 }
 
-func (w *world) many(n int, body func(int) string) {
+func (w *fixture) seedMany(n int, body func(int) string) {
 	w.t.Helper()
 	for i := range n {
 		_, err := w.SendEncoded("orders", encode(w.t, message(fmt.Sprint("m", i), body(i))))
 		require.NoError(w.t, err)
 	}
-	w.buryAll("X")
+	w.deadLetterAll("X")
 }
 
 func plain(int) string { return `{"a":1}` }
 
 func TestApply_HonoursRateAndCanary(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(130, plain)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(130, plain)
 		_, steps, _ := w.plan(deadletter.Planning{})
 		var times []time.Time
 		a := application(steps)
@@ -177,6 +224,7 @@ func TestApply_HonoursRateAndCanary(t *testing.T) {
 		s := w.applyPlan(a)
 		require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 130}, s.Counts)
 		require.InDelta(t, 12.9, time.Since(begun).Seconds(), 1)
+
 		for i := 10; i < len(times); i++ {
 			require.GreaterOrEqual(t, times[i].Sub(times[i-10]), 900*time.Millisecond)
 		}
@@ -184,8 +232,8 @@ func TestApply_HonoursRateAndCanary(t *testing.T) {
 }
 
 func TestApply_FailureResetsCanary(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(200, func(i int) string {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(200, func(i int) string {
 			if i >= 6 {
 				return `{"Reject":"for the test"}`
 			}
@@ -204,8 +252,8 @@ func TestApply_FailureResetsCanary(t *testing.T) {
 }
 
 func TestApply_FailureLimitReleasesLocks(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(30, func(int) string { return `{"Reject":"for the test"}` })
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(30, func(int) string { return `{"Reject":"for the test"}` })
 		_, steps, _ := w.plan(deadletter.Planning{})
 		a := application(steps)
 		a.Pace = deadletter.Pace{Canary: []int{30}, Concurrency: 1, MaxFailures: 3}
@@ -217,8 +265,8 @@ func TestApply_FailureLimitReleasesLocks(t *testing.T) {
 }
 
 func TestApply_TriesEveryNamedMessage(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(13, func(i int) string {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(13, func(i int) string {
 			return map[bool]string{true: `{"Reject":"for the test"}`, false: `{"a":1}`}[i < 12]
 		})
 		var all []int64
@@ -234,8 +282,8 @@ func TestApply_TriesEveryNamedMessage(t *testing.T) {
 }
 
 func TestApply_ReturnedCopiesStopPlan(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(60, plain)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(60, plain)
 		_, steps, _ := w.plan(deadletter.Planning{Action: deadletter.Resubmit})
 		a := application(steps)
 		a.Pace = deadletter.Pace{MaxFailures: 5, Rate: 5}
@@ -248,7 +296,7 @@ func TestApply_ReturnedCopiesStopPlan(t *testing.T) {
 				case <-stop:
 					return
 				case <-time.After(100 * time.Millisecond):
-					w.buryAll("AgainAndAgain")
+					w.deadLetterAll("AgainAndAgain")
 				}
 			}
 		}()
@@ -272,8 +320,8 @@ func TestApply_ReturnedCopiesStopPlan(t *testing.T) {
 }
 
 func TestApply_PausesWhileThrottled(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(100, plain)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(100, plain)
 		_, steps, _ := w.plan(deadletter.Planning{})
 		var paused string
 		a := application(steps)
@@ -298,8 +346,8 @@ func TestApply_PausesWhileThrottled(t *testing.T) {
 }
 
 func TestApply_ResumesAfterInterruption(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(100, plain)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(100, plain)
 		_, steps, _ := w.plan(deadletter.Planning{})
 		ctx, cancel := context.WithCancel(t.Context())
 		a := application(steps)
@@ -315,6 +363,7 @@ func TestApply_ResumesAfterInterruption(t *testing.T) {
 		require.Equal(t, "it was interrupted", s.Stopped)
 		require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 50}, s.Counts)
 		require.Equal(t, servicebus.Counts{Active: 50, Bytes: w.count(dead).Bytes}, w.count(dead))
+
 		s = w.applyPlan(application(steps))
 		require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 50, deadletter.Absent: 50}, s.Counts)
 		require.Equal(t, 100, w.mem.Len())
@@ -322,25 +371,31 @@ func TestApply_ResumesAfterInterruption(t *testing.T) {
 }
 
 func TestApply_DiscardsOnlySelection(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for i := range 40 {
-			w.bury([]any{"BodyNotObject", "Other"}[i%2], message(fmt.Sprint("old", i), `[]`))
+			w.deadLetter([]any{"BodyNotObject", "Other"}[i%2], message(fmt.Sprint("old", i), `[]`))
 		}
 
 		time.Sleep(7 * 24 * time.Hour)
 		_, steps, _ := w.plan(deadletter.Planning{
 			Action: deadletter.Discard, Choice: deadletter.Choice{Acknowledged: true},
-			Filter: deadletter.Filter{Reasons: []string{"BodyNotObject"}, Before: time.Now().Add(-7*24*time.Hour + time.Second)},
+			Filter: deadletter.Filter{
+				Reasons: []string{"BodyNotObject"},
+				Before:  time.Now().Add(-7*24*time.Hour + time.Second),
+			},
 		})
+
 		require.Len(t, steps, 20)
-		w.bury("BodyNotObject", message("new", `[]`))
+		w.deadLetter("BodyNotObject", message("new", `[]`))
 		ctx, cancel := context.WithCancel(t.Context())
 		n := 0
 		a := application(steps)
-		a.Command.Choice.Acknowledged, a.Pace.Concurrency = true, 1
+		a.Command.Choice.Acknowledged = true
+		a.Pace.Concurrency = 1
 		a.Outcome = func(deadletter.Outcome) {
-			if n++; n == 10 {
-				w.bury("BodyNotObject", message("newer", `[]`))
+			n++
+			if n == 10 {
+				w.deadLetter("BodyNotObject", message("newer", `[]`))
 				cancel()
 			}
 		}
@@ -350,6 +405,7 @@ func TestApply_DiscardsOnlySelection(t *testing.T) {
 		require.Equal(t, map[deadletter.Result]int{deadletter.Discarded: 10}, s.Counts)
 		s = w.applyPlan(a)
 		require.Equal(t, map[deadletter.Result]int{deadletter.Discarded: 10, deadletter.Absent: 10}, s.Counts)
+
 		left := map[string]int{}
 		for _, l := range w.messages(dead) {
 			left[l.Reason()]++
@@ -360,13 +416,14 @@ func TestApply_DiscardsOnlySelection(t *testing.T) {
 }
 
 func TestApply_SurvivesLostConnection(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(100, plain)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(100, plain)
 		_, steps, _ := w.plan(deadletter.Planning{})
 		a := application(steps)
 		n := 0
 		a.Outcome = func(deadletter.Outcome) {
-			if n++; n%20 == 0 {
+			n++
+			if n%20 == 0 {
 				w.CloseConnections("amqp:connection:forced")
 			}
 		}
@@ -381,10 +438,10 @@ func TestApply_SurvivesLostConnection(t *testing.T) {
 }
 
 func TestApply_StoresFirstVersion(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for i := range 20 {
 			for version := 1; version <= 3; version++ {
-				w.bury("Timeout", message(fmt.Sprint("m", i), fmt.Sprintf(`{"version":%d}`, version)))
+				w.deadLetter("Timeout", message(fmt.Sprint("m", i), fmt.Sprintf(`{"version":%d}`, version)))
 			}
 		}
 
@@ -414,12 +471,13 @@ func TestApply_StoresFirstVersion(t *testing.T) {
 }
 
 func TestApply_CanaryGrowsOnlyOnProgress(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(40, func(int) string { return `{"Reject":"for the test"}` })
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(40, func(int) string { return `{"Reject":"for the test"}` })
 		_, steps, _ := w.plan(deadletter.Planning{})
 		killed, err := w.broker().Lock(t.Context(), 40, time.Second)
 		require.NoError(t, err)
 		require.Len(t, killed, 40)
+
 		a := application(steps)
 		a.Pace.MaxFailures = 1
 		require.Equal(t, map[deadletter.Result]int{deadletter.Rejected: 1}, w.applyPlan(a).Counts)
@@ -427,13 +485,15 @@ func TestApply_CanaryGrowsOnlyOnProgress(t *testing.T) {
 }
 
 func TestLocks_ForeignLockIsNotLockLimit(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(300, plain)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(300, plain)
 		killed, err := w.broker().Lock(t.Context(), 1, time.Second)
 		require.NoError(t, err)
 		require.Len(t, killed, 1)
+
 		o := command(deadletter.Reprocess)
 		o.LockLimit = 150
-		require.Equal(t, deadletter.Applied, w.act(o, killed[0].Sequence)[0].Result, "the other lock expires within the wait limit")
+		require.Equal(t, deadletter.Applied, w.act(o, killed[0].Sequence)[0].Result,
+			"the other lock expires within the wait limit")
 	})
 }

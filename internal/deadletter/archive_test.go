@@ -10,7 +10,7 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter"
 )
 
-func editCommand(w *world, n int64, c deadletter.Correction) deadletter.Command {
+func editCommand(w *fixture, n int64, c deadletter.Correction) deadletter.Command {
 	item, err := w.review.Find(w.t.Context(), n)
 	require.NoError(w.t, err)
 
@@ -24,11 +24,13 @@ type failingArchive struct{ deadletter.Journal }
 func (failingArchive) Archive(context.Context, string, []byte, time.Duration) error { return errTest }
 
 func TestArchive_PrecedesEveryRemoval(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		broken := deadletter.NewReviewer(w.broker(), w.pipeline, failingArchive{w.journal}, w.settings)
 
-		for _, action := range []deadletter.Action{deadletter.Discard, deadletter.Reprocess, deadletter.Edit, deadletter.Resubmit} {
-			n := w.bury("X", message(string(action), `{"a":1}`))
+		for _, action := range []deadletter.Action{
+			deadletter.Discard, deadletter.Reprocess, deadletter.Edit, deadletter.Resubmit,
+		} {
+			n := w.deadLetter("X", message(string(action), `{"a":1}`))
 			c := editCommand(w, n, deadletter.Correction{Body: []byte(`{"a":2}`)})
 			c.Action = action
 			c.Choice.Acknowledged = true
@@ -51,11 +53,11 @@ func TestArchive_PrecedesEveryRemoval(t *testing.T) {
 }
 
 func TestEdit_KeepsTheOriginalUntilCommitted(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		m := message("m", "not gzip")
 		m.Properties.ContentType = new("application/gzip")
 		m.ApplicationProperties = map[string]any{"contentEncoding": "gzip"}
-		n := w.bury("InvalidCompression", m)
+		n := w.deadLetter("InvalidCompression", m)
 		edit := func(body string) deadletter.Result {
 			return w.act(editCommand(w, n, deadletter.Correction{Body: []byte(body)}), n)[0].Result
 		}
@@ -71,15 +73,16 @@ func TestEdit_KeepsTheOriginalUntilCommitted(t *testing.T) {
 }
 
 func TestRestore_WarnsAboutAReplacedMessage(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("old", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("old", `{"a":1}`))
 		edit := editCommand(w, n, deadletter.Correction{MessageID: "new"})
 		edit.Choice.Acknowledged = true
 		require.Equal(t, deadletter.Applied, w.act(edit, n)[0].Result)
 
 		archived, err := w.review.FindArchived(t.Context(), n)
 		require.NoError(t, err)
-		require.Contains(t, imported(t, w.review, command(deadletter.Reprocess), archived).Detail, "second set of documents")
+		require.Contains(t, imported(t, w.review, command(deadletter.Reprocess), archived).Detail,
+			"second set of documents")
 		require.Zero(t, w.mem.Creations("old"))
 	})
 }

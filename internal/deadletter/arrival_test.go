@@ -20,13 +20,14 @@ import (
 )
 
 func detectsTenMinutes(q *servicebus.Queue) {
-	q.RequiresDuplicateDetection, q.DuplicateDetectionHistoryTimeWindow = true, 10*time.Minute
+	q.RequiresDuplicateDetection = true
+	q.DuplicateDetectionHistoryTimeWindow = 10 * time.Minute
 }
 
 func TestResubmit_DroppedCopyKeepsDeadLetter(t *testing.T) {
-	inBubble(t, setup{queue: detectsTenMinutes}, func(t *testing.T, w *world) {
+	inBubble(t, setup{queue: detectsTenMinutes}, func(t *testing.T, w *fixture) {
 		require.True(t, w.settings.Duplicates.Known, "duplicate detection is configured as disabled")
-		n := w.bury("X", message("m1", `{"a":1}`))
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		for range 2 { // the second time, the send is journalled but its copy is missing
 			out := w.act(command(deadletter.Resubmit), n)[0]
 			require.Equal(t, deadletter.NotSeen, out.Result)
@@ -41,14 +42,14 @@ func TestResubmit_DroppedCopyKeepsDeadLetter(t *testing.T) {
 }
 
 func TestResubmit_FindsCopyAnywhere(t *testing.T) {
-	for name, meanwhile := range map[string]func(w *world){
-		"in a queue with others": func(w *world) { w.send(300) },
-		"stored by a worker":     func(w *world) { w.apply("m1", `{"a":1}`) },
-		"dead-lettered again":    func(w *world) { w.buryAll("X") },
+	for name, meanwhile := range map[string]func(w *fixture){
+		"in a queue with others": func(w *fixture) { w.send(300) },
+		"stored by a worker":     func(w *fixture) { w.apply("m1", `{"a":1}`) },
+		"dead-lettered again":    func(w *fixture) { w.deadLetterAll("X") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{}, func(t *testing.T, w *world) {
-				n := w.bury("X", message("m1", `{"a":1}`))
+			inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+				n := w.deadLetter("X", message("m1", `{"a":1}`))
 				w.send(250)
 				broker := &sendHook{Broker: w.broker(), after: func() { meanwhile(w) }}
 				w.review = deadletter.NewReviewer(broker, w.pipeline, w.journal, w.settings)
@@ -60,17 +61,17 @@ func TestResubmit_FindsCopyAnywhere(t *testing.T) {
 }
 
 func TestResubmit_IgnoresOtherMessageWithSameID(t *testing.T) {
-	for name, meanwhile := range map[string]func(w *world){
-		"in the queue": func(w *world) {
+	for name, meanwhile := range map[string]func(w *fixture){
+		"in the queue": func(w *fixture) {
 			_, err := w.SendEncoded("orders", encode(w.t, message("m1", `{"a":2}`)))
 			require.NoError(w.t, err)
 		},
-		"stored by a worker": func(w *world) { w.apply("m1", `{"a":2}`) },
+		"stored by a worker": func(w *fixture) { w.apply("m1", `{"a":2}`) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{}, func(t *testing.T, w *world) {
-				n := w.bury("X", message("m1", `{"a":1}`))
-				broker := &blindBroker{Broker: w.broker(), peeked: true, after: func() { meanwhile(w) }}
+			inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+				n := w.deadLetter("X", message("m1", `{"a":1}`))
+				broker := &failedPeekBroker{Broker: w.broker(), peeked: true, after: func() { meanwhile(w) }}
 				w.review = deadletter.NewReviewer(broker, w.pipeline, w.journal, w.settings)
 				out := w.act(command(deadletter.Resubmit), n)[0]
 				require.Equal(t, deadletter.NotSeen, out.Result, out.Detail)
@@ -81,17 +82,17 @@ func TestResubmit_IgnoresOtherMessageWithSameID(t *testing.T) {
 }
 
 func TestResubmit_FindsCopyWithNaN(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		m := message("m1", `{"a":1}`)
 		m.ApplicationProperties = map[string]any{"x": math.NaN()}
-		out := w.act(command(deadletter.Resubmit), w.bury("X", m))[0]
+		out := w.act(command(deadletter.Resubmit), w.deadLetter("X", m))[0]
 		require.Equal(t, deadletter.Resubmitted, out.Result, out.Detail)
 	})
 }
 
 func TestResubmit_ReportsFullQueue(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		w.faults.Add(fault.On(history.Send).Before(fault.Reject("amqp:resource-limit-exceeded")))
 		out := w.act(command(deadletter.Resubmit), n)[0]
 		require.Equal(t, deadletter.Broken, out.Result)
@@ -106,18 +107,22 @@ func TestResubmit_FailedSendWithoutIDKeepsDeadLetter(t *testing.T) {
 		want deadletter.Result
 		left int
 	}{
-		"refused":       {fault.On(history.Send).Before(fault.Reject("amqp:unauthorized-access")), deadletter.Broken, 1},
+		"refused": {
+			fault.On(history.Send).Before(fault.Reject("amqp:unauthorized-access")), deadletter.Broken, 1,
+		},
 		"request lost":  {fault.On(history.Send).Before(fault.DropReply()), deadletter.Broken, 1},
 		"response lost": {fault.On(history.Send).After(fault.DropReply()), deadletter.Resubmitted, 0},
 		"taken":         {fault.On(history.Renew), deadletter.Resubmitted, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{}, func(t *testing.T, w *world) {
+			inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 				var err error
-				w.pipeline, err = worker.NewPipeline(worker.Config{Admission: admission.Config{KeySource: mustKey("body:/order")}}, w.store, worker.HandlerFunc(handle))
+				w.pipeline, err = worker.NewPipeline(worker.Config{
+					Admission: admission.Config{KeySource: mustKey("body:/order")},
+				}, w.store, worker.HandlerFunc(handle))
 				require.NoError(t, err)
 				w.review = w.reviewer()
-				n := w.bury("X", message("", `{"order":"7"}`))
+				n := w.deadLetter("X", message("", `{"order":"7"}`))
 				w.faults.Add(tt.rule)
 				out := w.act(command(deadletter.Resubmit), n)[0]
 				require.Equal(t, tt.want, out.Result, out.Detail)
@@ -128,10 +133,10 @@ func TestResubmit_FailedSendWithoutIDKeepsDeadLetter(t *testing.T) {
 }
 
 func TestResubmit_FindsCopyBehindBacklog(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		var all []int64
 		for i := range 30 {
-			all = append(all, w.bury("X", message(fmt.Sprint("m", i), `{"a":1}`)))
+			all = append(all, w.deadLetter("X", message(fmt.Sprint("m", i), `{"a":1}`)))
 		}
 		// More than one page of messages arrives between two sends.
 		broker := &sendHook{Broker: w.broker(), after: func() { w.send(300) }}
@@ -143,7 +148,7 @@ func TestResubmit_FindsCopyBehindBacklog(t *testing.T) {
 }
 
 // send fills the queue.
-func (w *world) send(n int) {
+func (w *fixture) send(n int) {
 	w.t.Helper()
 	for range n {
 		_, err := w.SendEncoded("orders", encode(w.t, message("other", `{}`)))
@@ -153,39 +158,40 @@ func (w *world) send(n int) {
 
 // An earlier message with the same ID is not the copy.
 func TestResubmit_NeedsQueueEnd(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		_, err := w.SendEncoded("orders", encode(t, message("m1", `{"a":2}`)))
 		require.NoError(t, err)
-		broker := &blindBroker{Broker: w.broker()}
+		broker := &failedPeekBroker{Broker: w.broker()}
 		w.review = deadletter.NewReviewer(broker, w.pipeline, w.journal, w.settings)
 		_, err = w.review.Act(t.Context(), command(deadletter.Resubmit), n)
-		require.ErrorIs(t, err, errBlind)
+		require.ErrorIs(t, err, errPeekFailed)
 		require.Zero(t, broker.sent)
 		require.Equal(t, 1, w.count(dead).Total())
 	})
 }
 
-var errBlind = errors.New("the queue cannot be peeked now")
+var errPeekFailed = errors.New("the queue cannot be peeked now")
 
-// blindBroker fails its first queue peek and drops the copies that it accepts.
-type blindBroker struct {
+// failedPeekBroker fails its first queue peek and drops the copies that it accepts.
+type failedPeekBroker struct {
 	deadletter.Broker
 	peeked bool
 	sent   int
 	after  func()
 }
 
-func (b *blindBroker) PeekQueue(ctx context.Context, from int64, most int) ([]*deadletter.DeadLetter, error) {
+func (b *failedPeekBroker) PeekQueue(ctx context.Context, from int64, limit int) ([]*deadletter.DeadLetter, error) {
 	if !b.peeked {
 		b.peeked = true
-		return nil, errBlind
+		return nil, errPeekFailed
 	}
-	return b.Broker.PeekQueue(ctx, from, most)
+	return b.Broker.PeekQueue(ctx, from, limit)
 }
 
-func (b *blindBroker) Send(context.Context, []byte) error {
-	if b.sent++; b.after != nil {
+func (b *failedPeekBroker) Send(context.Context, []byte) error {
+	b.sent++
+	if b.after != nil {
 		b.after()
 	}
 	return nil

@@ -15,8 +15,9 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// authorized connects to the emulator with a token for the queue, independently of the code under test.
-func (w *world) authorized(ctx context.Context) (*amqp.Conn, error) {
+// authorized connects to the emulator with a token for the queue, independently of the code under
+// test.
+func (w *fixture) authorized(ctx context.Context) (*amqp.Conn, error) {
 	nc, err := w.Dial(ctx)
 	if err != nil {
 		return nil, err
@@ -34,7 +35,9 @@ func (w *world) authorized(ctx context.Context) (*amqp.Conn, error) {
 
 	reply := "test-reply"
 	r, err := session.NewReceiver(ctx, "$cbs", &amqp.ReceiverOptions{
-		TargetAddress: reply, SettlementMode: amqp.ReceiverSettleModeFirst.Ptr(), RequestedSenderSettleMode: amqp.SenderSettleModeSettled.Ptr(),
+		TargetAddress:             reply,
+		SettlementMode:            amqp.ReceiverSettleModeFirst.Ptr(),
+		RequestedSenderSettleMode: amqp.SenderSettleModeSettled.Ptr(),
 	})
 	if err != nil {
 		return nil, err
@@ -48,11 +51,17 @@ func (w *world) authorized(ctx context.Context) (*amqp.Conn, error) {
 	audience := "amqp://embedded.test/orders"
 	err = s.Send(ctx, &amqp.Message{
 		Value: signed(audience), Properties: &amqp.MessageProperties{MessageID: "1", ReplyTo: &reply},
-		ApplicationProperties: map[string]any{"operation": "put-token", "type": "servicebus.windows.net:sastoken", "name": audience, "expiration": "0"},
+		ApplicationProperties: map[string]any{
+			"operation":  "put-token",
+			"type":       "servicebus.windows.net:sastoken",
+			"name":       audience,
+			"expiration": "0",
+		},
 	}, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err = r.Receive(ctx, nil); err != nil {
 		return nil, err
 	}
@@ -65,5 +74,7 @@ func signed(audience string) string {
 	end := strconv.FormatInt(time.Now().Add(time.Hour).Unix(), 10)
 	mac := hmac.New(sha256.New, []byte(servicebus.EmulatorKey))
 	mac.Write([]byte(resource + "\n" + end))
-	return "SharedAccessSignature sr=" + resource + "&sig=" + url.QueryEscape(base64.StdEncoding.EncodeToString(mac.Sum(nil))) + "&se=" + end + "&skn=" + servicebus.EmulatorKeyName
+	return "SharedAccessSignature sr=" + resource + "&sig=" +
+		url.QueryEscape(base64.StdEncoding.EncodeToString(mac.Sum(nil))) + "&se=" + end + "&skn=" +
+		servicebus.EmulatorKeyName
 }

@@ -12,13 +12,15 @@ import (
 )
 
 // deferAll defers every dead letter, as another tool may.
-func (w *world) deferAll() {
+func (w *fixture) deferAll() {
 	w.t.Helper()
 	c := w.connect()
 	defer func() { _ = c.Close() }()
+
 	session, err := c.NewSession(w.t.Context(), nil)
 	require.NoError(w.t, err)
-	r, err := session.NewReceiver(w.t.Context(), dead, &amqp.ReceiverOptions{Credit: 10, SettlementMode: amqp.ReceiverSettleModeSecond.Ptr()})
+	r, err := session.NewReceiver(w.t.Context(), dead,
+		&amqp.ReceiverOptions{Credit: 10, SettlementMode: amqp.ReceiverSettleModeSecond.Ptr()})
 	require.NoError(w.t, err)
 	for range w.count(dead).Total() { // some may have been locked by now
 		m, err := r.Receive(w.t.Context(), nil)
@@ -28,14 +30,15 @@ func (w *world) deferAll() {
 }
 
 func TestLocks_ReachDeferredMessages(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for _, id := range []string{"a", "b", "c", "d"} {
-			w.bury("X", message(id, `{"a":1}`))
+			w.deadLetter("X", message(id, `{"a":1}`))
 		}
 
 		w.deferAll()
-		front := w.bury("X", message("front", `{"a":1}`))
-		require.Equal(t, deadletter.NoticeDeferred, deadletter.Notices(w.list(deadletter.Filter{})[0].DeadLetter, w.settings, time.Now())[0].Kind)
+		front := w.deadLetter("X", message("front", `{"a":1}`))
+		require.Equal(t, deadletter.NoticeDeferred,
+			deadletter.Notices(w.list(deadletter.Filter{})[0].DeadLetter, w.settings, time.Now())[0].Kind)
 
 		began := time.Now()
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), 1)[0].Result)
@@ -52,13 +55,14 @@ func TestLocks_ReachDeferredMessages(t *testing.T) {
 }
 
 func TestLocks_WaitForLockedDeferredMessage(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("a", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("a", `{"a":1}`))
 		w.deferAll()
 		_, err := w.broker().LockDeferred(t.Context(), n)
 		require.NoError(t, err)
 		_, err = w.broker().LockDeferred(t.Context(), n)
 		require.ErrorIs(t, err, deadletter.ErrLockLost)
+
 		w.patience = 20 * time.Second
 		require.Equal(t, deadletter.Locked, w.act(command(deadletter.Reprocess), n)[0].Result)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -67,6 +71,7 @@ func TestLocks_WaitForLockedDeferredMessage(t *testing.T) {
 		_, err = w.review.Act(ctx, command(deadletter.Reprocess), n)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		w.patience = 2 * time.Minute
-		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result, "the other lock expires")
+		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result,
+			"the other lock expires")
 	})
 }

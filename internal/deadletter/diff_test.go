@@ -14,14 +14,20 @@ func TestDisplayPair_ShowsDifference(t *testing.T) {
 		{"two words", `"Müller"`, `"Mueller"`, `"Müller"`, `"Mueller"`},
 		{"words of another script", `"東京"`, `"大阪"`, `"東京"`, `"大阪"`},
 		{"combining accent", `"café au lait"`, "\"cafe\u0301 au lait\"", `"café au lait"`, `"cafe\u0301 au lait"`},
-		{"shared accent is not escaped", "\"cafe\u0301 1\"", "\"cafe\u0301 2\"", "\"cafe\u0301 1\"", "\"cafe\u0301 2\""},
+		{
+			"shared accent is not escaped", "\"cafe\u0301 1\"", "\"cafe\u0301 2\"", "\"cafe\u0301 1\"",
+			"\"cafe\u0301 2\"",
+		},
 		{"decomposed Hangul", `"한"`, "\"\u1112\u1161\u11ab\"", `"한"`, `"\u1112\u1161\u11ab"`},
 		{"no-break space", `"a b"`, "\"a\u00a0b\"", `"a b"`, `"a\u00a0b"`},
-		{"a Cyrillic letter", `"A-1"`, "\"\u0410-1\"", `"A-1"`, `"\u0410-1"`},
-		{"a dash for a hyphen", "\"A\u20131\"", `"A-1"`, `"A\u20131"`, `"A-1"`},
+		{"Cyrillic letter", `"A-1"`, "\"\u0410-1\"", `"A-1"`, `"\u0410-1"`},
+		{"dash for a hyphen", "\"A\u20131\"", `"A-1"`, `"A\u20131"`, `"A-1"`},
 		{"line ending", `"x\r\n"`, `"x\n"`, `"x\r\n"`, `"x\n"`},
 		{"trailing space", `"x"`, `"x "`, `"x"`, `"x "`},
-		{"long strings differ at the end", `"` + long + `a"`, `"` + long + `b"`, "…" + strings.Repeat("x", 100) + `a"`, "…" + strings.Repeat("x", 100) + `b"`},
+		{
+			"long strings differ at the end", `"` + long + `a"`, `"` + long + `b"`,
+			"…" + strings.Repeat("x", 100) + `a"`, "…" + strings.Repeat("x", 100) + `b"`,
+		},
 		{
 			"long strings with equivalent escapes", `"\/` + long + `a"`, `"/` + long + `b"`,
 			"…" + strings.Repeat("x", 100) + `a"`, "…" + strings.Repeat("x", 100) + `b"`,
@@ -37,7 +43,7 @@ func TestDisplayPair_ShowsDifference(t *testing.T) {
 	}
 }
 
-func FuzzValuesApart(f *testing.F) {
+func FuzzDisplayPair(f *testing.F) {
 	f.Add([]byte("\"e\u0301\""), []byte("\"\u00e9\""))
 	f.Add([]byte("\xe9\x81"), []byte("\xe9\x82"))
 	f.Fuzz(func(t *testing.T, a, b []byte) {

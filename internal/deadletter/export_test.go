@@ -21,23 +21,39 @@ func odd(t *testing.T, section []byte) []byte {
 
 func TestExport_RoundTrips(t *testing.T) {
 	withoutCount := full()
-	withoutCount.Header.DeliveryCount, withoutCount.DeliveryAnnotations = 0, nil
-	symbol := odd(t, append(encode(t, &amqp.Message{ApplicationProperties: map[string]any{"s": amqp.Symbol("abc"), "t": "abc"}}), 0, 0x53, 0x77, 0xA3, 1, 'v'))
+	withoutCount.Header.DeliveryCount = 0
+	withoutCount.DeliveryAnnotations = nil
+	symbol := odd(t,
+		append(encode(t, &amqp.Message{ApplicationProperties: map[string]any{"s": amqp.Symbol("abc"), "t": "abc"}}), 0,
+			0x53, 0x77, 0xA3, 1, 'v'))
 	decimal := append([]byte{0, 0x53, 0x74, 0xC1, 21, 2, 0xA1, 1, 'd', 0x94}, make([]byte, 16)...)
 	for name, tt := range map[string]struct {
 		encoded  []byte
 		readable bool
 	}{
-		"every field":        {encode(t, withoutCount), true},
-		"a typed id":         {encode(t, &amqp.Message{Properties: &amqp.MessageProperties{MessageID: amqp.UUID{1}}, Value: []byte{1, 2}}), true},
-		"a list":             {odd(t, encode(t, &amqp.Message{Sequence: [][]any{{int32(1), "b"}}})), true},
-		"no body":            {odd(t, nil), true},
-		"symbols":            {symbol, true},
-		"a null body":        {odd(t, []byte{0, 0x53, 0x77, 0x40}), false},
-		"an array":           {odd(t, encode(t, &amqp.Message{Value: []int64{1, 2}})), false},
-		"a decimal":          {odd(t, decimal), false},
-		"control characters": {odd(t, encode(t, &amqp.Message{ApplicationProperties: map[string]any{"a": "\x1b[31m\u202e\u009b\x7f\U000e0041"}, Data: [][]byte{{0xff, 0}}})), true},
-		"invalid UTF-8":      {encode(t, &amqp.Message{Properties: &amqp.MessageProperties{MessageID: "a"}, Data: [][]byte{{0xff}, {0xfe}}}), true},
+		"every field": {encode(t, withoutCount), true},
+		"typed id": {
+			encode(t, &amqp.Message{Properties: &amqp.MessageProperties{MessageID: amqp.UUID{1}}, Value: []byte{1, 2}}),
+			true,
+		},
+		"list":      {odd(t, encode(t, &amqp.Message{Sequence: [][]any{{int32(1), "b"}}})), true},
+		"no body":   {odd(t, nil), true},
+		"symbols":   {symbol, true},
+		"null body": {odd(t, []byte{0, 0x53, 0x77, 0x40}), false},
+		"array":     {odd(t, encode(t, &amqp.Message{Value: []int64{1, 2}})), false},
+		"decimal":   {odd(t, decimal), false},
+		"control characters": {
+			odd(t, encode(t, &amqp.Message{
+				ApplicationProperties: map[string]any{"a": "\x1b[31m\u202e\u009b\x7f\U000e0041"},
+				Data:                  [][]byte{{0xff, 0}},
+			})), true,
+		},
+		"invalid UTF-8": {
+			encode(t, &amqp.Message{
+				Properties: &amqp.MessageProperties{MessageID: "a"},
+				Data:       [][]byte{{0xff}, {0xfe}},
+			}), true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := deadletter.Parse(tt.encoded)
@@ -46,6 +62,7 @@ func TestExport_RoundTrips(t *testing.T) {
 			require.NotContains(t, string(line), "\n")
 			require.NotRegexp(t, `[[:cntrl:]]|\p{Cf}`, string(line))
 			require.Equal(t, tt.readable, !strings.Contains(string(line), "encoded_b64"), string(line))
+
 			back, err := deadletter.ImportLine(line)
 			require.NoError(t, err)
 			want, err := deadletter.Copy(l, deadletter.Choice{}, noon, true)
@@ -66,8 +83,8 @@ func TestImportLine_RejectsInvalidInput(t *testing.T) {
 }
 
 func TestImport_AppliesOrSendsOnce(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("NotJSON", message("m1", `{"a":1`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("NotJSON", message("m1", `{"a":1`))
 		item, err := w.review.Find(t.Context(), n)
 		require.NoError(t, err)
 		line, err := deadletter.ExportLine(item.DeadLetter)
@@ -84,6 +101,7 @@ func TestImport_AppliesOrSendsOnce(t *testing.T) {
 		fixed, err := deadletter.ImportLine(line)
 		require.NoError(t, err)
 		require.Equal(t, deadletter.WouldAct, w.dryImport(command(deadletter.Reprocess), fixed).Result)
+
 		for _, want := range []deadletter.Result{deadletter.Resubmitted, deadletter.Resubmitted} {
 			out := imported(t, w.review, command(deadletter.Resubmit), fixed)
 			require.Equal(t, want, out.Result, out.Detail)
@@ -102,8 +120,8 @@ func TestImport_AppliesOrSendsOnce(t *testing.T) {
 }
 
 func TestImport_ResendsAfterAnotherEdit(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("NotJSON", message("m1", `{"a":1`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("NotJSON", message("m1", `{"a":1`))
 		item, err := w.review.Find(t.Context(), n)
 		require.NoError(t, err)
 		line, err := deadletter.ExportLine(item.DeadLetter)
@@ -123,9 +141,11 @@ func TestImport_ResendsAfterAnotherEdit(t *testing.T) {
 }
 
 func TestImport_DistinguishesMessagesWithoutID(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		var err error
-		w.pipeline, err = worker.NewPipeline(worker.Config{Admission: admission.Config{KeySource: admission.FromProperty("order")}}, w.store, worker.HandlerFunc(handle))
+		w.pipeline, err = worker.NewPipeline(worker.Config{
+			Admission: admission.Config{KeySource: admission.FromProperty("order")},
+		}, w.store, worker.HandlerFunc(handle))
 		require.NoError(t, err)
 		r := w.reviewer()
 		for _, id := range []string{"a", "b"} {
@@ -134,13 +154,14 @@ func TestImport_DistinguishesMessagesWithoutID(t *testing.T) {
 			out := imported(t, r, command(deadletter.Resubmit), l)
 			require.Equal(t, deadletter.Resubmitted, out.Result, out.Detail)
 		}
+
 		require.Equal(t, 2, w.count("orders").Active)
 	})
 }
 
 func TestImport_SendDoesNotCountAsResubmit(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("Timeout", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("Timeout", message("m1", `{"a":1}`))
 		item, err := w.review.Find(t.Context(), n)
 		require.NoError(t, err)
 		line, err := deadletter.ExportLine(item.DeadLetter)
@@ -155,8 +176,8 @@ func TestImport_SendDoesNotCountAsResubmit(t *testing.T) {
 }
 
 func TestImport_ReportsDroppedCopy(t *testing.T) {
-	inBubble(t, setup{queue: detectsTenMinutes}, func(t *testing.T, w *world) {
-		w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{queue: detectsTenMinutes}, func(t *testing.T, w *fixture) {
+		w.deadLetter("X", message("m1", `{"a":1}`))
 		l, err := deadletter.ImportLine([]byte(`{"message_id":"m1","body":{"a":1}}`))
 		require.NoError(t, err)
 		out := imported(t, w.review, command(deadletter.Resubmit), l)
@@ -167,14 +188,14 @@ func TestImport_ReportsDroppedCopy(t *testing.T) {
 
 func TestImport_FindsCopyInRecreatedQueue(t *testing.T) {
 	var line []byte
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.deadLetter("X", message("m1", `{"a":1}`))
 		var err error
 		line, err = deadletter.ExportLine(w.list(deadletter.Filter{})[0].DeadLetter)
 		require.NoError(t, err)
 	})
 
-	inBubble(t, setup{}, func(t *testing.T, w *world) { // the copy reuses the sequence number
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) { // the copy reuses the sequence number
 		l, err := deadletter.ImportLine(line)
 		require.NoError(t, err)
 		out := imported(t, w.review, command(deadletter.Resubmit), l)

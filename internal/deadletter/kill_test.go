@@ -19,7 +19,8 @@ import (
 
 var errKilled = errors.New("the process was killed")
 
-// process simulates a crash at the nth call to the broker, store or journal. Later calls have no effect. Zero disables the crash.
+// process simulates a crash at the nth call to the broker, store or journal. Later calls have no
+// effect. Zero disables the crash.
 type process struct {
 	at    int
 	after bool // the call takes effect, but its response is lost
@@ -43,7 +44,8 @@ func call[T any](p *process, name string, do func() (T, error)) (T, error) {
 	p.calls++
 	dies := p.calls == p.at
 	if dies {
-		p.killed, p.name = true, name
+		p.killed = true
+		p.name = name
 		defer p.end()
 	}
 
@@ -65,66 +67,68 @@ func do(p *process, name string, f func() error) error {
 	return err
 }
 
-type mortalBroker struct {
+type crashingBroker struct {
 	p *process
 	b deadletter.Broker
 }
 
-func (m mortalBroker) Peek(ctx context.Context, from int64, most int) ([]*deadletter.DeadLetter, error) {
-	return call(m.p, "peek", func() ([]*deadletter.DeadLetter, error) { return m.b.Peek(ctx, from, most) })
+func (m crashingBroker) Peek(ctx context.Context, from int64, limit int) ([]*deadletter.DeadLetter, error) {
+	return call(m.p, "peek", func() ([]*deadletter.DeadLetter, error) { return m.b.Peek(ctx, from, limit) })
 }
 
-func (m mortalBroker) PeekQueue(ctx context.Context, from int64, most int) ([]*deadletter.DeadLetter, error) {
-	return call(m.p, "peek the queue", func() ([]*deadletter.DeadLetter, error) { return m.b.PeekQueue(ctx, from, most) })
+func (m crashingBroker) PeekQueue(ctx context.Context, from int64, limit int) ([]*deadletter.DeadLetter, error) {
+	return call(m.p, "peek the queue", func() ([]*deadletter.DeadLetter, error) {
+		return m.b.PeekQueue(ctx, from, limit)
+	})
 }
 
-func (m mortalBroker) Lock(ctx context.Context, most int, wait time.Duration) ([]deadletter.LockedMessage, error) {
-	return call(m.p, "lock", func() ([]deadletter.LockedMessage, error) { return m.b.Lock(ctx, most, wait) })
+func (m crashingBroker) Lock(ctx context.Context, limit int, wait time.Duration) ([]deadletter.LockedMessage, error) {
+	return call(m.p, "lock", func() ([]deadletter.LockedMessage, error) { return m.b.Lock(ctx, limit, wait) })
 }
 
-func (m mortalBroker) LockDeferred(ctx context.Context, n int64) (deadletter.LockedMessage, error) {
+func (m crashingBroker) LockDeferred(ctx context.Context, n int64) (deadletter.LockedMessage, error) {
 	return call(m.p, "lock deferred", func() (deadletter.LockedMessage, error) { return m.b.LockDeferred(ctx, n) })
 }
 
-func (m mortalBroker) Renew(ctx context.Context, locks []deadletter.LockToken) error {
+func (m crashingBroker) Renew(ctx context.Context, locks []deadletter.LockToken) error {
 	return do(m.p, "renew", func() error { return m.b.Renew(ctx, locks) })
 }
 
-func (m mortalBroker) Complete(ctx context.Context, lock deadletter.LockToken) error {
+func (m crashingBroker) Complete(ctx context.Context, lock deadletter.LockToken) error {
 	return do(m.p, "complete", func() error { return m.b.Complete(ctx, lock) })
 }
 
-func (m mortalBroker) Release(ctx context.Context, locks []deadletter.LockToken) error {
+func (m crashingBroker) Release(ctx context.Context, locks []deadletter.LockToken) error {
 	return do(m.p, "release", func() error { return m.b.Release(ctx, locks) })
 }
 
-func (m mortalBroker) Send(ctx context.Context, encoded []byte) error {
+func (m crashingBroker) Send(ctx context.Context, encoded []byte) error {
 	return do(m.p, "send", func() error { return m.b.Send(ctx, encoded) })
 }
 
-type mortalStore struct {
+type crashingStore struct {
 	p *process
 	worker.Store
 }
 
-func (m mortalStore) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+func (m crashingStore) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	return call(m.p, "commit", func() (worker.Outcome, error) { return m.Store.Commit(ctx, c) })
 }
 
-func (m mortalStore) Find(ctx context.Context, partition, id string) (worker.Record, error) {
+func (m crashingStore) Find(ctx context.Context, partition, id string) (worker.Record, error) {
 	return call(m.p, "find", func() (worker.Record, error) { return m.Store.Find(ctx, "", id) })
 }
 
-type mortalJournal struct {
+type crashingJournal struct {
 	p *process
 	deadletter.Journal
 }
 
-func (m mortalJournal) Append(ctx context.Context, e deadletter.Entry) error {
+func (m crashingJournal) Append(ctx context.Context, e deadletter.Entry) error {
 	return do(m.p, "record "+string(e.State), func() error { return m.Journal.Append(ctx, e) })
 }
 
-func (m mortalJournal) Entries(ctx context.Context, q deadletter.Query) iter.Seq2[deadletter.Entry, error] {
+func (m crashingJournal) Entries(ctx context.Context, q deadletter.Query) iter.Seq2[deadletter.Entry, error] {
 	if err := do(m.p, "read", func() error { return nil }); err != nil {
 		return func(yield func(deadletter.Entry, error) bool) { yield(deadletter.Entry{}, err) }
 	}
@@ -132,19 +136,19 @@ func (m mortalJournal) Entries(ctx context.Context, q deadletter.Query) iter.Seq
 }
 
 // process returns the reviewer of a process.
-func (w *world) process(p *process) *deadletter.Reviewer {
+func (w *fixture) process(p *process) *deadletter.Reviewer {
 	w.t.Helper()
 	b := w.broker()
 	if end := p.end; end != nil {
 		p.end = func() { end(); b.Close() } // a crash also closes the connection
 	}
-	pipeline, err := worker.NewPipeline(worker.Config{}, mortalStore{p, w.mem}, worker.HandlerFunc(handle))
+	pipeline, err := worker.NewPipeline(worker.Config{}, crashingStore{p, w.mem}, worker.HandlerFunc(handle))
 	require.NoError(w.t, err)
-	return deadletter.NewReviewer(mortalBroker{p, b}, pipeline, mortalJournal{p, w.journal}, w.settings)
+	return deadletter.NewReviewer(crashingBroker{p, b}, pipeline, crashingJournal{p, w.journal}, w.settings)
 }
 
-// killPlan buries two messages for each action and returns a plan for them.
-func (w *world) killPlan() []deadletter.PlanStep {
+// killPlan dead-letters two messages for each action and returns a plan for them.
+func (w *fixture) killPlan() []deadletter.PlanStep {
 	var steps []deadletter.PlanStep
 	for i := range 6 {
 		action := []deadletter.Action{deadletter.Discard, deadletter.Reprocess, deadletter.Resubmit}[i/2]
@@ -152,17 +156,24 @@ func (w *world) killPlan() []deadletter.PlanStep {
 		if action == deadletter.Discard {
 			w.apply(id, `{"a":1}`)
 		}
-		n := w.bury("X", message(id, `{"a":1}`))
+
+		n := w.deadLetter("X", message(id, `{"a":1}`))
 		item, err := w.review.Find(w.t.Context(), n)
 		require.NoError(w.t, err)
-		steps = append(steps, deadletter.PlanStep{Sequence: n, Action: action, Verdict: item.Verdict.Kind, MessageID: id, EnqueuedAt: item.DeadLetter.EnqueuedAt})
+		steps = append(steps, deadletter.PlanStep{
+			Sequence:   n,
+			Action:     action,
+			Verdict:    item.Verdict.Kind,
+			MessageID:  id,
+			EnqueuedAt: item.DeadLetter.EnqueuedAt,
+		})
 	}
 
 	return steps
 }
 
-// nothingIsLost checks that every removed message is stored or queued.
-func (w *world) nothingIsLost(steps []deadletter.PlanStep) {
+// requireNoLoss checks that every removed message is stored or queued.
+func (w *fixture) requireNoLoss(steps []deadletter.PlanStep) {
 	w.t.Helper()
 	there := map[int64]bool{}
 	for _, l := range w.messages(dead) {
@@ -175,12 +186,13 @@ func (w *world) nothingIsLost(steps []deadletter.PlanStep) {
 		require.LessOrEqual(w.t, applied, 1, "%s is applied twice", s.MessageID)
 		if !there[s.Sequence] {
 			require.Positive(w.t, applied+copies[s.MessageID], "%s is lost", s.MessageID)
-			require.Contains(w.t, w.journal.states(s.Sequence), deadletter.Intended, "%s was removed without a record", s.MessageID)
+			require.Contains(w.t, w.journal.states(s.Sequence), deadletter.Intended, "%s was removed without a record",
+				s.MessageID)
 		}
 	}
 }
 
-func (w *world) copies() map[string]int {
+func (w *fixture) copies() map[string]int {
 	w.t.Helper()
 	copies := map[string]int{}
 	for _, l := range w.messages("orders") {
@@ -193,88 +205,99 @@ func (w *world) copies() map[string]int {
 func TestAct_SurvivesKillAtAnyStep(t *testing.T) {
 	simulation.Long(t)
 	total := 0
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		steps, p := w.killPlan(), &process{}
-		s, err := w.process(p).Apply(t.Context(), oneByOne(steps))
+		s, err := w.process(p).Apply(t.Context(), sequential(steps))
 		require.NoError(t, err)
-		require.Equal(t, map[deadletter.Result]int{deadletter.Discarded: 2, deadletter.Applied: 2, deadletter.Resubmitted: 2}, s.Counts)
+		require.Equal(t, map[deadletter.Result]int{
+			deadletter.Discarded:   2,
+			deadletter.Applied:     2,
+			deadletter.Resubmitted: 2,
+		}, s.Counts)
 		total = p.calls
 	})
 
 	require.Greater(t, total, 30)
-	struck := map[string]bool{}
+	killedAt := map[string]bool{}
 	for at := 1; at <= total; at++ {
 		for _, after := range []bool{false, true} {
 			p := &process{at: at, after: after}
 			t.Run(fmt.Sprintf("call %d, after its effect %t", at, after), func(t *testing.T) {
-				inBubble(t, setup{}, func(t *testing.T, w *world) { killAndGoOn(t, w, p) })
+				inBubble(t, setup{}, func(t *testing.T, w *fixture) { killAndResume(t, w, p) })
 			})
-			struck[p.name] = true
+			killedAt[p.name] = true
 		}
 	}
 
-	for _, name := range []string{"peek", "lock", "find", "record intended", "commit", "send", "record sent", "complete", "record done", "read"} {
-		require.True(t, struck[name], "no process was killed at %q", name)
+	for _, name := range []string{
+		"peek", "lock", "find", "record intended", "commit", "send", "record sent", "complete", "record done", "read",
+	} {
+		require.True(t, killedAt[name], "no process was killed at %q", name)
 	}
 }
 
-// oneByOne makes the call order deterministic.
-func oneByOne(steps []deadletter.PlanStep) deadletter.Application {
+// sequential makes the call order deterministic.
+func sequential(steps []deadletter.PlanStep) deadletter.Application {
 	a := application(steps)
 	a.Pace.Concurrency = 1
 	return a
 }
 
-func killAndGoOn(t *testing.T, w *world, p *process) {
+func killAndResume(t *testing.T, w *fixture, p *process) {
 	steps := w.killPlan()
 	ctx, end := context.WithCancel(t.Context())
 	p.end = end
-	_, _ = w.process(p).Apply(ctx, oneByOne(steps))
-	w.nothingIsLost(steps)
+	_, _ = w.process(p).Apply(ctx, sequential(steps))
+	w.requireNoLoss(steps)
 	time.Sleep(2 * time.Minute) // the killed process's locks expire
 	s, err := w.process(&process{}).Apply(t.Context(), application(steps))
 	require.NoError(t, err)
-	w.nothingIsLost(steps)
+	w.requireNoLoss(steps)
 	require.Zero(t, s.Failed())
 	require.Zero(t, w.count(dead).Total(), "a second run finishes: %+v", s)
+
 	copies := w.copies()
 	for _, step := range steps {
 		if step.Action == deadletter.Resubmit {
-			// Only a crash between the send and its journal entry can repeat a copy. The worker still applies it once.
-			most := 1
+			// Only a crash between the send and its journal entry can repeat a copy. The worker
+			// still applies it once.
+			limit := 1
 			if p.name == "send" || p.name == "record sent" {
-				most = 2
+				limit = 2
 			}
 			require.Positive(t, copies[step.MessageID], "killed at %s", p.name)
-			require.LessOrEqual(t, copies[step.MessageID], most, "killed at %s", p.name)
+			require.LessOrEqual(t, copies[step.MessageID], limit, "killed at %s", p.name)
 			continue
 		}
 		require.Equal(t, 1, w.mem.Creations(step.MessageID))
 	}
 
-	require.Zero(t, w.history.Count(func(e history.Event) bool { return e.Op == history.DeadLetter && e.Note == "MaxDeliveryCountExceeded" }))
+	require.Zero(t, w.history.Count(func(e history.Event) bool {
+		return e.Op == history.DeadLetter && e.Note == "MaxDeliveryCountExceeded"
+	}))
 }
 
-// slow delays sends, and crashes before completing any message.
-type slow struct{ mortalBroker }
+// slowSendBroker delays sends, and crashes before completing any message.
+type slowSendBroker struct{ crashingBroker }
 
-func (s slow) Send(ctx context.Context, encoded []byte) error {
+func (s slowSendBroker) Send(ctx context.Context, encoded []byte) error {
 	time.Sleep(10 * time.Second)
-	return s.mortalBroker.Send(ctx, encoded)
+	return s.crashingBroker.Send(ctx, encoded)
 }
 
-func (s slow) Complete(ctx context.Context, lock deadletter.LockToken) error {
+func (s slowSendBroker) Complete(ctx context.Context, lock deadletter.LockToken) error {
 	s.p.mu.Lock()
 	s.p.at = s.p.calls + 1
 	s.p.mu.Unlock()
-	return s.mortalBroker.Complete(ctx, lock)
+	return s.crashingBroker.Complete(ctx, lock)
 }
 
 func TestResubmit_SeesSendDuringLockWait(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		ctx, end := context.WithCancel(t.Context())
-		killed := deadletter.NewReviewer(slow{mortalBroker{&process{end: end}, w.broker()}}, w.pipeline, w.journal, w.settings)
+		killed := deadletter.NewReviewer(slowSendBroker{crashingBroker{&process{end: end}, w.broker()}}, w.pipeline,
+			w.journal, w.settings)
 		go func() { _, _ = killed.Act(ctx, command(deadletter.Resubmit), n) }()
 		time.Sleep(5 * time.Second)
 		w.patience = 3 * time.Minute

@@ -16,16 +16,16 @@ import (
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-// endless generates dead letters on demand.
-type endless struct {
+// generatingBroker generates dead letters on demand.
+type generatingBroker struct {
 	deadletter.Broker
 	messages int64
 	body     []byte
 }
 
-func (e endless) Peek(_ context.Context, from int64, most int) ([]*deadletter.DeadLetter, error) {
+func (e generatingBroker) Peek(_ context.Context, from int64, limit int) ([]*deadletter.DeadLetter, error) {
 	var out []*deadletter.DeadLetter
-	for n := from; n <= e.messages && len(out) < most; n++ {
+	for n := from; n <= e.messages && len(out) < limit; n++ {
 		m := amqp.NewMessage(append([]byte(nil), e.body...))
 		m.Properties = &amqp.MessageProperties{MessageID: fmt.Sprint("m", n)}
 		m.Annotations = amqp.Annotations{"x-opt-sequence-number": n, "x-opt-enqueued-time": noon}
@@ -38,15 +38,15 @@ func (e endless) Peek(_ context.Context, from int64, most int) ([]*deadletter.De
 	return out, nil
 }
 
-// peak lists n messages of 10 KB and returns the peak live heap.
-func peak(t *testing.T, n int64) uint64 {
+// peakHeap lists n messages of 10 KB and returns the peak live heap.
+func peakHeap(t *testing.T, n int64) uint64 {
 	t.Helper()
 	p, err := worker.NewPipeline(worker.Config{}, storetest.NewMem(), worker.HandlerFunc(handle))
 	require.NoError(t, err)
 	body := []byte(`{"text":"` + fmt.Sprintf("%010000d", 0) + `"}`)
-	r := deadletter.NewReviewer(endless{messages: n, body: body}, p, nil, deadletter.Settings{Queue: "orders"})
+	r := deadletter.NewReviewer(generatingBroker{messages: n, body: body}, p, nil, deadletter.Settings{Queue: "orders"})
 	groups := deadletter.NewGroups(deadletter.ByVerdict)
-	var most uint64
+	var limit uint64
 	for item, err := range r.List(t.Context(), deadletter.Filter{}) {
 		require.NoError(t, err)
 		groups.Add(item.Digest())
@@ -54,40 +54,42 @@ func peak(t *testing.T, n int64) uint64 {
 			var m runtime.MemStats
 			runtime.GC()
 			runtime.ReadMemStats(&m)
-			most = max(most, m.HeapAlloc)
+			limit = max(limit, m.HeapAlloc)
 		}
 	}
 
 	require.EqualValues(t, n, groups.All()[0].Count)
-	return most
+	return limit
 }
 
 func TestList_UsesConstantMemory(t *testing.T) {
 	simulation.Long(t)
-	few, many := peak(t, 1_000), peak(t, 4_000)
+	few, many := peakHeap(t, 1_000), peakHeap(t, 4_000)
 	require.Less(t, many, few+8<<20, "the additional 30 MB of messages must not be retained")
 }
 
 // singlePeeks returns one message per peek, as Service Bus does for large ones.
 type singlePeeks struct {
-	endless
+	generatingBroker
 	last *atomic.Int64
 }
 
 func (b singlePeeks) Peek(ctx context.Context, from int64, _ int) ([]*deadletter.DeadLetter, error) {
 	b.last.Store(from)
-	return b.endless.Peek(ctx, from, 1)
+	return b.generatingBroker.Peek(ctx, from, 1)
 }
 
 func TestList_HoldsOneLargeMessageAtATime(t *testing.T) {
 	p, err := worker.NewPipeline(worker.Config{}, storetest.NewMem(), worker.HandlerFunc(handle))
 	require.NoError(t, err)
-	broker := singlePeeks{endless{messages: 4, body: make([]byte, 10_000_000)}, new(atomic.Int64)}
+	broker := singlePeeks{generatingBroker{messages: 4, body: make([]byte, 10_000_000)}, new(atomic.Int64)}
 
 	listed := 0
-	for item, err := range deadletter.NewReviewer(broker, p, nil, deadletter.Settings{}).List(t.Context(), deadletter.Filter{}) {
+	for item, err := range deadletter.NewReviewer(broker, p, nil, deadletter.Settings{}).List(t.Context(),
+		deadletter.Filter{}) {
 		require.NoError(t, err)
 		require.LessOrEqual(t, broker.last.Load(), item.DeadLetter.Sequence)
+
 		listed++
 	}
 	require.Equal(t, 4, listed)

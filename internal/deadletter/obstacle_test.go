@@ -18,20 +18,38 @@ func TestPlan_LeavesOutHandlerRejections(t *testing.T) {
 		planning      deadletter.Planning
 		steps         int
 	}{
-		"rejected":                    {code: "CardDeclined", version: "v2"},
-		"explicit action":             {code: "CardDeclined", version: "v2", planning: deadletter.Planning{Action: deadletter.Reprocess}, steps: 1},
-		"explicit action with claims": {code: "CardDeclined", version: "v2", claims: true, planning: deadletter.Planning{Action: deadletter.Resubmit}},
-		"selected by reason":          {code: "CardDeclined", version: "v2", planning: deadletter.Planning{Filter: deadletter.Filter{Reasons: []string{"CardDeclined"}}}, steps: 1},
-		"older version":               {code: "CardDeclined", version: "v1", steps: 1},
-		"older version with claims":   {code: "CardDeclined", version: "v1", claims: true},
-		"transient":                   {code: "HandlerError", version: "v2", steps: 1},
+		"rejected": {code: "CardDeclined", version: "v2"},
+		"explicit action": {
+			code:     "CardDeclined",
+			version:  "v2",
+			planning: deadletter.Planning{Action: deadletter.Reprocess},
+			steps:    1,
+		},
+		"explicit action with claims": {
+			code:     "CardDeclined",
+			version:  "v2",
+			claims:   true,
+			planning: deadletter.Planning{Action: deadletter.Resubmit},
+		},
+		"selected by reason": {
+			code:     "CardDeclined",
+			version:  "v2",
+			planning: deadletter.Planning{Filter: deadletter.Filter{Reasons: []string{"CardDeclined"}}},
+			steps:    1,
+		},
+		"older version":             {code: "CardDeclined", version: "v1", steps: 1},
+		"older version with claims": {code: "CardDeclined", version: "v1", claims: true},
+		"transient":                 {code: "HandlerError", version: "v2", steps: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			settings := func(s *deadletter.Settings) { s.Version, s.Claims = "v2", tt.claims }
-			inBubble(t, setup{settings: settings}, func(t *testing.T, w *world) {
+			inBubble(t, setup{settings: settings}, func(t *testing.T, w *fixture) {
 				m := message("m", `{"a":1}`)
-				m.ApplicationProperties = map[string]any{worker.PropertyReason: tt.code, worker.PropertyVersion: tt.version}
-				w.bury(tt.code, m)
+				m.ApplicationProperties = map[string]any{
+					worker.PropertyReason:  tt.code,
+					worker.PropertyVersion: tt.version,
+				}
+				w.deadLetter(tt.code, m)
 
 				plan, summary, err := w.review.Plan(t.Context(), deadletter.PlanHeader{ID: "p"}, tt.planning)
 				require.NoError(t, err)
@@ -43,13 +61,15 @@ func TestPlan_LeavesOutHandlerRejections(t *testing.T) {
 }
 
 func TestApply_ResumesBehindEarlierFailures(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for i := range 12 {
-			w.bury("X", message(fmt.Sprint("bad", i), `{"reject":"no"}`))
+			w.deadLetter("X", message(fmt.Sprint("bad", i), `{"reject":"no"}`))
 		}
-		w.bury("X", message("good", `{"a":1}`))
 
-		plan, _, err := w.review.Plan(t.Context(), deadletter.PlanHeader{ID: "p", CreatedAt: time.Now()}, deadletter.Planning{})
+		w.deadLetter("X", message("good", `{"a":1}`))
+
+		plan, _, err := w.review.Plan(t.Context(), deadletter.PlanHeader{ID: "p", CreatedAt: time.Now()},
+			deadletter.Planning{})
 		require.NoError(t, err)
 		a, err := w.review.Application(plan, command(""))
 		require.NoError(t, err)
@@ -59,6 +79,7 @@ func TestApply_ResumesBehindEarlierFailures(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, run, w.mem.Creations("good"))
 		}
+
 		require.Len(t, w.journal.states(1), 2, "the handler ran once for a message that it rejects")
 	})
 }

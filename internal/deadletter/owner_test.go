@@ -13,17 +13,20 @@ import (
 
 func ofProgram(s *deadletter.Settings) { s.Program = "orderworker" }
 
-// deadLettered adds a dead letter with a worker's properties.
-func (w *world) deadLettered(id string, properties map[string]any) int64 {
+// deadLetterAsWorker adds a dead letter with a worker's properties.
+func (w *fixture) deadLetterAsWorker(id string, properties map[string]any) int64 {
 	m := message(id, `{"a":1}`)
 	m.ApplicationProperties = properties
-	return w.bury("HandlerError", m)
+	return w.deadLetter("HandlerError", m)
 }
 
 func TestOwner_RejectsOtherProgram(t *testing.T) {
-	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
-		foreign := w.deadLettered("pay-4", map[string]any{worker.PropertyProgram: "shop-payments", worker.PropertyVersion: "2"})
-		own := w.deadLettered("m1", map[string]any{worker.PropertyProgram: "orderworker"})
+	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+		foreign := w.deadLetterAsWorker("pay-4", map[string]any{
+			worker.PropertyProgram: "shop-payments",
+			worker.PropertyVersion: "2",
+		})
+		own := w.deadLetterAsWorker("m1", map[string]any{worker.PropertyProgram: "orderworker"})
 		for _, a := range []deadletter.Action{deadletter.Reprocess, deadletter.Resubmit, deadletter.Discard} {
 			o := command(a)
 			o.Choice = deadletter.Choice{Acknowledged: true, UnknownProgram: true}
@@ -42,6 +45,7 @@ func TestOwner_RejectsOtherProgram(t *testing.T) {
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), own)[0].Result)
 		require.Equal(t, 1, w.mem.Len(), "the other program's message is not stored")
 		require.Equal(t, 1, w.count(dead).Total(), "the other program's message is not removed")
+
 		item, err := w.review.Find(t.Context(), foreign)
 		require.NoError(t, err)
 		require.Equal(t, deadletter.OtherProgram, item.Verdict.Kind)
@@ -50,10 +54,12 @@ func TestOwner_RejectsOtherProgram(t *testing.T) {
 }
 
 func TestOwner_DiscardNeedsProgramName(t *testing.T) {
-	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
-		n := w.deadLettered("pay-4", map[string]any{worker.PropertyProgram: "shop-payments"})
+	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+		n := w.deadLetterAsWorker("pay-4", map[string]any{worker.PropertyProgram: "shop-payments"})
 		o := command(deadletter.Discard)
-		for _, o.Choice = range []deadletter.Choice{{Acknowledged: true}, {Acknowledged: true, Program: "shop-refunds"}} {
+		for _, o.Choice = range []deadletter.Choice{
+			{Acknowledged: true}, {Acknowledged: true, Program: "shop-refunds"},
+		} {
 			require.Equal(t, deadletter.Refused, w.act(o, n)[0].Result, "%+v", o.Choice)
 		}
 		o.Choice = deadletter.Choice{Program: "shop-payments"}
@@ -69,17 +75,23 @@ func TestOwner_MessageWithoutProgram(t *testing.T) {
 		want     deadletter.Result
 	}{
 		{"accepted without other evidence", nil, nil, deadletter.Applied},
-		{"accepted next to own dead letters", map[string]any{worker.PropertyProgram: "orderworker"}, nil, deadletter.Applied},
-		{"refused next to another program's", map[string]any{worker.PropertyProgram: "shop-payments"}, nil, deadletter.Refused},
+		{
+			"accepted next to own dead letters", map[string]any{worker.PropertyProgram: "orderworker"}, nil,
+			deadletter.Applied,
+		},
+		{
+			"refused next to another program's", map[string]any{worker.PropertyProgram: "shop-payments"}, nil,
+			deadletter.Refused,
+		},
 		{"refused from an older worker", nil, map[string]any{worker.PropertyDocumentID: "m1"}, deadletter.Refused},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
+			inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
 				if tt.neighbor != nil {
-					w.deadLettered("first", tt.neighbor)
+					w.deadLetterAsWorker("first", tt.neighbor)
 				}
 
-				n := w.deadLettered("m1", tt.own)
+				n := w.deadLetterAsWorker("m1", tt.own)
 				_, steps, _ := w.plan(deadletter.Planning{Filter: deadletter.Filter{MessageIDs: []string{"m1"}}})
 				require.Equal(t, tt.want == deadletter.Applied, len(steps) == 1)
 				out := w.act(command(deadletter.Reprocess), n)[0]
@@ -87,6 +99,7 @@ func TestOwner_MessageWithoutProgram(t *testing.T) {
 				if tt.want == deadletter.Refused {
 					require.Contains(t, out.Detail, "--accept-unknown-program")
 					require.Zero(t, w.mem.Len())
+
 					o := command(deadletter.Reprocess)
 					o.Choice.UnknownProgram = true
 					require.Equal(t, deadletter.Applied, w.act(o, n)[0].Result)
@@ -97,11 +110,14 @@ func TestOwner_MessageWithoutProgram(t *testing.T) {
 }
 
 func TestOwner_ForeignRecordIsNotProof(t *testing.T) {
-	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
-		payments, err := worker.NewPipeline(worker.Config{Program: "shop-payments"}, w.store, worker.HandlerFunc(handle))
+	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+		payments, err := worker.NewPipeline(worker.Config{Program: "shop-payments"}, w.store,
+			worker.HandlerFunc(handle))
 		require.NoError(t, err)
-		require.True(t, payments.Process(t.Context(), deadletter.Parse(encode(t, message("m1", `{"a":1}`))).Received()).Committed())
-		n := w.bury("MaxDeliveryCountExceeded", message("m1", `{"a":1}`))
+		require.True(t,
+			payments.Process(t.Context(), deadletter.Parse(encode(t, message("m1", `{"a":1}`))).Received()).Committed())
+
+		n := w.deadLetter("MaxDeliveryCountExceeded", message("m1", `{"a":1}`))
 		out := w.act(command(deadletter.Discard), n)[0]
 		require.Equal(t, deadletter.Refused, out.Result)
 		require.Contains(t, out.Detail, "shop-payments")
@@ -115,8 +131,13 @@ func TestOwner_ReportsDifferentDocumentID(t *testing.T) {
 		"another key":      func(c *worker.Config) { c.Admission.KeySource = mustKey("property:x") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
-				n := w.deadLettered("m5", map[string]any{worker.PropertyProgram: "orderworker", worker.PropertyDocumentID: "m5", worker.PropertyStoredHash: "ab"})
+			inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+				n := w.deadLetterAsWorker("m5", map[string]any{
+					worker.PropertyProgram:    "orderworker",
+					worker.PropertyDocumentID: "m5",
+					worker.PropertyStoredHash: "ab",
+				})
+
 				w.apply("m5", `{"a":1}`)
 				var c worker.Config
 				config(&c)
@@ -128,6 +149,7 @@ func TestOwner_ReportsDifferentDocumentID(t *testing.T) {
 				require.Equal(t, deadletter.OtherSettings, item.Verdict.Kind)
 				require.Contains(t, item.Verdict.Meaning(), "document id m5")
 				require.NotContains(t, item.Verdict.Meaning(), "deleted, moved")
+
 				for _, a := range []deadletter.Action{deadletter.Reprocess, deadletter.Resubmit, deadletter.Discard} {
 					require.Equal(t, deadletter.Refused, w.act(command(a), n)[0].Result, a)
 				}
@@ -141,8 +163,8 @@ func TestOwner_ReportsDifferentDocumentID(t *testing.T) {
 }
 
 func TestImport_ChecksProgram(t *testing.T) {
-	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
-		n := w.deadLettered("pay-4", map[string]any{worker.PropertyProgram: "shop-payments"})
+	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+		n := w.deadLetterAsWorker("pay-4", map[string]any{worker.PropertyProgram: "shop-payments"})
 		item, err := w.review.Find(t.Context(), n)
 		require.NoError(t, err)
 		line, err := deadletter.ExportLine(item.DeadLetter)
@@ -151,17 +173,20 @@ func TestImport_ChecksProgram(t *testing.T) {
 		require.NoError(t, err)
 		out := imported(t, w.review, command(deadletter.Reprocess), l)
 		require.Equal(t, deadletter.Refused, out.Result)
-		require.Contains(t, out.Detail, "shop-payments deadletter import FILE", "the dead letter may be gone, so import is suggested")
+		require.Contains(t, out.Detail, "shop-payments deadletter import FILE",
+			"the dead letter may be gone, so import is suggested")
 		require.Zero(t, w.mem.Len())
 	})
 }
 
 func TestPlan_RecordsProgram(t *testing.T) {
-	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
-		plan, _, err := w.review.Plan(t.Context(), deadletter.PlanHeader{ID: "p1", CreatedAt: time.Now()}, deadletter.Planning{})
+	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
+		plan, _, err := w.review.Plan(t.Context(), deadletter.PlanHeader{ID: "p1", CreatedAt: time.Now()},
+			deadletter.Planning{})
 		require.NoError(t, err)
 		require.Equal(t, "orderworker", plan.Program)
+
 		a, err := w.review.Application(plan, command(""))
 		require.NoError(t, err)
 		require.Equal(t, "p1", a.Command.Plan)
@@ -169,6 +194,7 @@ func TestPlan_RecordsProgram(t *testing.T) {
 		other.Program = "shop-payments"
 		_, err = w.review.Application(other, command(""))
 		require.ErrorContains(t, err, "shop-payments deadletter apply")
+
 		other = plan
 		other.Queue = "returns"
 		_, err = w.review.Application(other, command(""))
@@ -179,10 +205,16 @@ func TestPlan_RecordsProgram(t *testing.T) {
 }
 
 func TestCopy_DropsProgram(t *testing.T) {
-	l := messageOf(noon, map[string]any{worker.PropertyProgram: "orderworker", worker.PropertyVersion: "1", worker.PropertyDocumentID: "m1", "own": "stays"})
+	l := messageOf(noon, map[string]any{
+		worker.PropertyProgram:    "orderworker",
+		worker.PropertyVersion:    "1",
+		worker.PropertyDocumentID: "m1",
+		"own":                     "stays",
+	})
 	encoded, err := deadletter.Copy(l, deadletter.Choice{}, noon, true)
 	require.NoError(t, err)
-	require.Equal(t, map[string]any{"own": "stays"}, deadletter.Parse(encoded).Message.ApplicationProperties, "the copy must not look dead-lettered")
+	require.Equal(t, map[string]any{"own": "stays"}, deadletter.Parse(encoded).Message.ApplicationProperties,
+		"the copy must not look dead-lettered")
 }
 
 func TestOwner_ReportsDifferentPartition(t *testing.T) {
@@ -191,13 +223,17 @@ func TestOwner_ReportsDifferentPartition(t *testing.T) {
 		"worker partitioned by key":      {worker: "", here: "property:x"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
-				properties := map[string]any{worker.PropertyProgram: "orderworker", worker.PropertyDocumentID: "m5", "x": "R"}
+			inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+				properties := map[string]any{
+					worker.PropertyProgram:    "orderworker",
+					worker.PropertyDocumentID: "m5",
+					"x":                       "R",
+				}
 				if tt.worker != "" {
 					properties[worker.PropertyPartition] = tt.worker
 				}
 
-				n := w.deadLettered("m5", properties)
+				n := w.deadLetterAsWorker("m5", properties)
 				var c worker.Config
 				var err error
 				c.Admission.Partition, err = admission.ParsePartitionSource(tt.here)
@@ -218,8 +254,8 @@ func TestOwner_ReportsDifferentPartition(t *testing.T) {
 
 // A sender can set any program name, and operators paste suggested commands.
 func TestOwner_QuotesSuggestedCommand(t *testing.T) {
-	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *world) {
-		n := w.deadLettered("m1", map[string]any{worker.PropertyProgram: "x; touch 'owned' #"})
+	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+		n := w.deadLetterAsWorker("m1", map[string]any{worker.PropertyProgram: "x; touch 'owned' #"})
 		for _, action := range []deadletter.Action{deadletter.Reprocess, deadletter.Discard} {
 			detail := w.act(command(action), n)[0].Detail
 			require.Contains(t, detail, `Run:  'x; touch '\''owned'\'' #' deadletter `+string(action))

@@ -14,26 +14,43 @@ import (
 func planOf(t testing.TB, steps ...deadletter.PlanStep) string {
 	t.Helper()
 	var b strings.Builder
-	plan := deadletter.Plan{PlanHeader: deadletter.PlanHeader{ID: "p1", Queue: "orders", CreatedAt: noon, CreatedBy: "ann"}, Steps: steps}
+	plan := deadletter.Plan{
+		PlanHeader: deadletter.PlanHeader{ID: "p1", Queue: "orders", CreatedAt: noon, CreatedBy: "ann"},
+		Steps:      steps,
+	}
 	require.NoError(t, plan.Write(&b))
 	return b.String()
 }
 
 func step(n int64) deadletter.PlanStep {
-	return deadletter.PlanStep{Sequence: n, Action: deadletter.Discard, Verdict: deadletter.AlreadyApplied, MessageID: fmt.Sprint("m", n), EnqueuedAt: noon}
+	return deadletter.PlanStep{
+		Sequence:   n,
+		Action:     deadletter.Discard,
+		Verdict:    deadletter.AlreadyApplied,
+		MessageID:  fmt.Sprint("m", n),
+		EnqueuedAt: noon,
+	}
 }
 
 func TestPlanFile_RoundTrips(t *testing.T) {
 	p, err := deadletter.ReadPlan(strings.NewReader(planOf(t, step(1), step(5))))
 	require.NoError(t, err)
-	require.Equal(t, deadletter.PlanHeader{Version: 1, ID: "p1", Queue: "orders", CreatedAt: noon, CreatedBy: "ann"}, p.PlanHeader)
+	require.Equal(t, deadletter.PlanHeader{Version: 1, ID: "p1", Queue: "orders", CreatedAt: noon, CreatedBy: "ann"},
+		p.PlanHeader)
 	require.Equal(t, []deadletter.PlanStep{step(1), step(5)}, p.Steps)
+
 	p, err = deadletter.ReadPlan(strings.NewReader(planOf(t)))
 	require.NoError(t, err)
 	require.Empty(t, p.Steps)
 
 	var text strings.Builder
-	header := deadletter.PlanHeader{Version: 1, ID: "p1", Program: "shop", Choice: deadletter.Choice{NewTTL: deadletter.TTL(24 * time.Hour), Acknowledged: true, UnknownProgram: true}}
+	header := deadletter.PlanHeader{
+		Version: 1,
+		ID:      "p1",
+		Program: "shop",
+		Choice:  deadletter.Choice{NewTTL: deadletter.TTL(24 * time.Hour), Acknowledged: true, UnknownProgram: true},
+	}
+
 	require.NoError(t, deadletter.Plan{PlanHeader: header}.Write(&text))
 	require.Contains(t, text.String(), `"newTtl":"24h0m0s","acknowledged":true,"unknownProgram":true}`)
 	p, err = deadletter.ReadPlan(strings.NewReader(text.String()))
@@ -45,10 +62,16 @@ func TestPlanFile_RejectsDamage(t *testing.T) {
 	whole := planOf(t, step(1), step(2), step(3))
 	lines := strings.SplitAfter(whole, "\n")
 	for name, text := range map[string]string{
-		"empty": "", "cut": strings.Join(lines[:3], ""), "without a step": strings.Join(append(lines[:1:1], lines[2:]...), ""),
-		"a step was changed": strings.Replace(whole, "discard", "resubmit", 1), "without a header": strings.Join(lines[1:], ""),
-		"another version": strings.Replace(whole, `"plan":1`, `"plan":2`, 1), "trailing data": whole + lines[1],
-		"not JSON": "hello\n", "an unknown action": strings.Replace(whole, "discard", "explode", 1), "cut in a line": whole[:len(whole)-30],
+		"empty":              "",
+		"cut":                strings.Join(lines[:3], ""),
+		"without a step":     strings.Join(append(lines[:1:1], lines[2:]...), ""),
+		"step was changed":   strings.Replace(whole, "discard", "resubmit", 1),
+		"without a header":   strings.Join(lines[1:], ""),
+		"another version":    strings.Replace(whole, `"plan":1`, `"plan":2`, 1),
+		"trailing data":      whole + lines[1],
+		"not JSON":           "hello\n",
+		"an unknown action":  strings.Replace(whole, "discard", "explode", 1),
+		"cut in a line":      whole[:len(whole)-30],
 		"steps out of order": lines[0] + lines[2] + lines[1],
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,16 +16,19 @@ import (
 )
 
 // claims enables claims, with a handler whose result is set by next.
-func (w *world) claims(t *testing.T, next *func(worker.Message) error) {
+func (w *fixture) claims(t *testing.T, next *func(worker.Message) error) {
 	t.Helper()
 	var err error
-	w.pipeline, err = worker.NewPipeline(worker.Config{Claim: worker.ClaimConfig{Lease: 30 * time.Second, OnExpired: worker.Intervene}}, w.store,
+	w.pipeline, err = worker.NewPipeline(worker.Config{
+		Claim: worker.ClaimConfig{Lease: 30 * time.Second, OnExpired: worker.Intervene},
+	}, w.store,
 		worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
 			if err := (*next)(m); err != nil {
 				return worker.Effects{}, err
 			}
 			return worker.Create(worker.Document{Type: "payment", Content: m.Body}), nil
 		}))
+
 	require.NoError(t, err)
 	w.review = w.reviewer()
 }
@@ -39,15 +42,18 @@ func resolve(done bool, outcome string) deadletter.Command {
 }
 
 func TestResolve_SettlesExpiredClaim(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		next := inDoubt
 		w.claims(t, &next)
 		for _, id := range []string{"done", "not-done"} {
-			require.Equal(t, worker.CauseClaimExpired, w.pipeline.Process(t.Context(), deadletter.Parse(encode(t, message(id, `{"amount":40}`))).Received()).Cause)
+			require.Equal(t, worker.CauseClaimExpired,
+				w.pipeline.Process(t.Context(),
+					deadletter.Parse(encode(t, message(id, `{"amount":40}`))).Received()).Cause)
 		}
 
-		done, notDone := w.bury("ClaimExpired", message("done", `{"amount":40}`)), w.bury("ClaimExpired", message("not-done", `{"amount":40}`))
-		copied := w.bury("X", message("done", `{"amount":40}`))
+		done := w.deadLetter("ClaimExpired", message("done", `{"amount":40}`))
+		notDone := w.deadLetter("ClaimExpired", message("not-done", `{"amount":40}`))
+		copied := w.deadLetter("X", message("done", `{"amount":40}`))
 		for _, i := range w.list(deadletter.Filter{}) {
 			require.Equal(t, deadletter.ClaimExpired, i.Verdict.Kind)
 			require.Equal(t, deadletter.Resolve, i.Verdict.First())
@@ -63,7 +69,9 @@ func TestResolve_SettlesExpiredClaim(t *testing.T) {
 
 		out := w.act(resolve(true, `{"charge":"ch_1"}`), done)[0]
 		require.Equal(t, deadletter.Resolved, out.Result)
-		require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Failed, deadletter.Intended, deadletter.Done}, w.journal.states(done))
+		require.Equal(t, []deadletter.State{
+			deadletter.Intended, deadletter.Failed, deadletter.Intended, deadletter.Done,
+		}, w.journal.states(done))
 		item := w.list(deadletter.Filter{Sequences: map[int64]bool{copied: true}})[0]
 		require.Equal(t, deadletter.AlreadyApplied, item.Verdict.Kind)
 		require.JSONEq(t, `{"charge":"ch_1"}`, string(item.Verdict.Outcome))
@@ -72,8 +80,12 @@ func TestResolve_SettlesExpiredClaim(t *testing.T) {
 		out = w.act(resolve(false, ""), notDone)[0]
 		require.Equal(t, deadletter.Freed, out.Result)
 		require.Equal(t, []deadletter.State{deadletter.Intended, deadletter.Done}, w.journal.states(notDone))
-		require.Equal(t, deadletter.NeverApplied, w.list(deadletter.Filter{Sequences: map[int64]bool{notDone: true}})[0].Verdict.Kind, "the dead letter stays")
-		require.Equal(t, deadletter.Refused, w.act(resolve(true, `1`), notDone)[0].Result, "a claim is resolved only once")
+		require.Equal(t, deadletter.NeverApplied,
+			w.list(deadletter.Filter{Sequences: map[int64]bool{notDone: true}})[0].Verdict.Kind,
+			"the dead letter stays")
+		require.Equal(t, deadletter.Refused, w.act(resolve(true, `1`), notDone)[0].Result,
+			"a claim is resolved only once")
+
 		next = func(m worker.Message) error {
 			require.False(t, m.Claim.Previous)
 			require.Equal(t, 2, m.Claim.Attempt)
@@ -85,33 +97,37 @@ func TestResolve_SettlesExpiredClaim(t *testing.T) {
 	})
 }
 
-// overtaken simulates another attempt taking over a claim while it is being resolved.
-type overtaken struct {
+// takeoverPipeline simulates another attempt taking over a claim while it is being resolved.
+type takeoverPipeline struct {
 	deadletter.Pipeline
 	takeOver func()
 }
 
-func (p overtaken) Resolve(ctx context.Context, m *azservicebus.ReceivedMessage, done bool, outcome []byte) worker.Result {
+func (p takeoverPipeline) Resolve(
+	ctx context.Context, m *azservicebus.ReceivedMessage, done bool, outcome []byte,
+) worker.Result {
 	p.takeOver()
 	return p.Pipeline.Resolve(ctx, m, done, outcome)
 }
 
 func TestResolve_RejectsOtherStates(t *testing.T) {
-	inBubble(t, setup{settings: func(s *deadletter.Settings) { s.Program = "shop" }}, func(t *testing.T, w *world) {
+	inBubble(t, setup{settings: func(s *deadletter.Settings) { s.Program = "shop" }}, func(t *testing.T, w *fixture) {
 		next := inDoubt
 		w.claims(t, &next)
 		received := deadletter.Parse(encode(t, message("m", `{"amount":40}`))).Received()
-		unclaimed := w.bury("X", message("unclaimed", `{}`))
+		unclaimed := w.deadLetter("X", message("unclaimed", `{}`))
 		require.Contains(t, w.act(resolve(false, ""), unclaimed)[0].Detail, "no claim to resolve")
+
 		foreign := message("m", `{"amount":40}`)
 		foreign.ApplicationProperties = map[string]any{worker.PropertyProgram: "billing"}
-		other := w.bury("ClaimExpired", foreign)
+		other := w.deadLetter("ClaimExpired", foreign)
 		own := message("m", `{"amount":40}`)
 		own.ApplicationProperties = map[string]any{worker.PropertyProgram: "shop"}
-		sequence := w.bury("ClaimExpired", own)
+		sequence := w.deadLetter("ClaimExpired", own)
 
 		next = func(worker.Message) error {
-			require.Equal(t, deadletter.InProgress, w.list(deadletter.Filter{Sequences: map[int64]bool{sequence: true}})[0].Verdict.Kind)
+			require.Equal(t, deadletter.InProgress,
+				w.list(deadletter.Filter{Sequences: map[int64]bool{sequence: true}})[0].Verdict.Kind)
 			for _, done := range []bool{true, false} {
 				out := w.act(resolve(done, `1`), sequence)[0]
 				require.Equal(t, deadletter.Refused, out.Result)
@@ -125,11 +141,21 @@ func TestResolve_RejectsOtherStates(t *testing.T) {
 		require.Equal(t, deadletter.Refused, w.act(resolve(true, `1`), other)[0].Result, "another program's")
 
 		for _, done := range []bool{true, false} {
-			review := deadletter.NewReviewer(w.broker(), overtaken{w.pipeline, func() {
+			review := deadletter.NewReviewer(w.broker(), takeoverPipeline{w.pipeline, func() {
 				record, err := w.mem.Find(t.Context(), "", "m")
 				require.NoError(t, err)
-				_, err = w.mem.Claim(t.Context(), worker.Commit{Key: identity.Text("m"), DocumentID: "m", Attempt: rand.Text(), Fingerprint: *record.Fingerprint,
-					Claim: &worker.ClaimRecord{Number: record.Claim.Number + 1, Lease: time.Minute, ETag: record.Claim.ETag}})
+				_, err = w.mem.Claim(t.Context(), worker.Commit{
+					Key:         identity.Text("m"),
+					DocumentID:  "m",
+					Attempt:     rand.Text(),
+					Fingerprint: *record.Fingerprint,
+					Claim: &worker.ClaimRecord{
+						Number: record.Claim.Number + 1,
+						Lease:  time.Minute,
+						ETag:   record.Claim.ETag,
+					},
+				})
+
 				require.NoError(t, err)
 			}}, w.journal, w.settings)
 
@@ -140,6 +166,7 @@ func TestResolve_RejectsOtherStates(t *testing.T) {
 			record, err := w.mem.Find(t.Context(), "", "m")
 			require.NoError(t, err)
 			require.False(t, record.Claim.Over || record.Claim.Released)
+
 			time.Sleep(2 * time.Minute)
 		}
 

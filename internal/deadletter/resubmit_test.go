@@ -34,14 +34,23 @@ func TestDroppedAsDuplicate_Window(t *testing.T) {
 		until   time.Time
 	}{
 		{"window elapsed", messageOf(noon.Add(-10*time.Minute), nil), tenMin, false, time.Time{}},
-		{"the window is open for another second", messageOf(noon.Add(-10*time.Minute+time.Second), nil), tenMin, true, noon.Add(time.Second)},
-		{"a window of a week", messageOf(noon.Add(-24*time.Hour), nil), week, true, noon.Add(6 * 24 * time.Hour)},
+		{
+			"the window is open for another second", messageOf(noon.Add(-10*time.Minute+time.Second), nil), tenMin,
+			true, noon.Add(time.Second),
+		},
+		{"window of a week", messageOf(noon.Add(-24*time.Hour), nil), week, true, noon.Add(6 * 24 * time.Hour)},
 		{"disabled", messageOf(noon, nil), off, false, time.Time{}},
-		{"unknown window, within the maximum", messageOf(noon.Add(-24*time.Hour), nil), unknown, true, noon.Add(6 * 24 * time.Hour)},
+		{
+			"unknown window, within the maximum", messageOf(noon.Add(-24*time.Hour), nil), unknown, true,
+			noon.Add(6 * 24 * time.Hour),
+		},
 		{"unknown window, past the maximum", messageOf(noon.Add(-8*24*time.Hour), nil), unknown, false, time.Time{}},
 		{"unknown age", messageOf(time.Time{}, nil), tenMin, true, time.Time{}},
 		{"unknown age, disabled", messageOf(time.Time{}, nil), off, false, time.Time{}},
-		{"recently resubmitted", messageOf(noon.Add(-time.Hour), resubmitted(noon.Add(-time.Minute))), tenMin, true, noon.Add(9 * time.Minute)},
+		{
+			"recently resubmitted", messageOf(noon.Add(-time.Hour), resubmitted(noon.Add(-time.Minute))), tenMin, true,
+			noon.Add(9 * time.Minute),
+		},
 		{"no MessageId", noID, tenMin, false, time.Time{}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -73,27 +82,57 @@ func TestResubmit_RejectedIfCopyWouldBeLost(t *testing.T) {
 		refused string
 	}{
 		{"plain message", plain, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, ""},
-		{"within the duplicate window", plain, deadletter.Settings{Queue: "orders", Duplicates: week}, deadletter.Choice{}, "2026-03-07 12:00:00 UTC"},
-		{"duplicate detection is not known", plain, deadletter.Settings{Queue: "orders"}, deadletter.Choice{}, "not known whether the queue detects duplicates"},
-		{"a subscription", plain, deadletter.Settings{Queue: "sales/Subscriptions/orders", Duplicates: off}, deadletter.Choice{}, "every subscription of the topic sales"},
-		{"required session missing", plain, deadletter.Settings{Queue: "orders", Duplicates: off, RequiresSession: true}, deadletter.Choice{}, "requires a session ID"},
-		{"required session present", with(func(m *amqp.Message) { m.Properties.GroupID = &session }), deadletter.Settings{Queue: "orders", Duplicates: off, RequiresSession: true}, deadletter.Choice{}, ""},
-		{"expired", expired, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, "time to live of 2m0s ended"},
-		{"expired with a new time to live", expired, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{NewTTL: deadletter.TTL(time.Hour)}, ""},
-		{"a time to live that would wrap around", expired, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{NewTTL: deadletter.TTL(50 * 24 * time.Hour)}, "cannot be sent"},
-		{"not expired yet", with(func(m *amqp.Message) { m.Header = &amqp.MessageHeader{TTL: 25 * time.Hour} }), deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, ""},
+		{
+			"within the duplicate window", plain, deadletter.Settings{Queue: "orders", Duplicates: week},
+			deadletter.Choice{}, "2026-03-07 12:00:00 UTC",
+		},
+		{
+			"duplicate detection is not known", plain, deadletter.Settings{Queue: "orders"}, deadletter.Choice{},
+			"not known whether the queue detects duplicates",
+		},
+		{
+			"subscription", plain, deadletter.Settings{Queue: "sales/Subscriptions/orders", Duplicates: off},
+			deadletter.Choice{}, "every subscription of the topic sales",
+		},
+		{"required session missing", plain, deadletter.Settings{
+			Queue:           "orders",
+			Duplicates:      off,
+			RequiresSession: true,
+		}, deadletter.Choice{}, "requires a session ID"},
+		{
+			"required session present", with(func(m *amqp.Message) { m.Properties.GroupID = &session }),
+			deadletter.Settings{Queue: "orders", Duplicates: off, RequiresSession: true}, deadletter.Choice{}, "",
+		},
+		{
+			"expired", expired, deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{},
+			"time to live of 2m0s ended",
+		},
+		{
+			"expired with a new time to live", expired, deadletter.Settings{Queue: "orders", Duplicates: off},
+			deadletter.Choice{NewTTL: deadletter.TTL(time.Hour)}, "",
+		},
+		{
+			"time to live that would wrap around", expired, deadletter.Settings{Queue: "orders", Duplicates: off},
+			deadletter.Choice{NewTTL: deadletter.TTL(50 * 24 * time.Hour)}, "cannot be sent",
+		},
+		{
+			"not expired yet", with(func(m *amqp.Message) { m.Header = &amqp.MessageHeader{TTL: 25 * time.Hour} }),
+			deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, "",
+		},
 		{"resubmit limit reached", with(func(m *amqp.Message) {
 			m.ApplicationProperties = map[string]any{deadletter.PropertyResubmitCount: int32(5)}
 		}), deadletter.Settings{Queue: "orders", Duplicates: off}, deadletter.Choice{}, "resubmitted 5 times"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			o := deadletter.OfferOf(deadletter.Resubmit, tt.message, deadletter.Verdict{Kind: deadletter.NeverApplied}, tt.s, tt.c, noon)
+			o := deadletter.OfferOf(deadletter.Resubmit, tt.message, deadletter.Verdict{Kind: deadletter.NeverApplied},
+				tt.s, tt.c, noon)
 			if tt.refused == "" {
 				require.Empty(t, o.Refused)
 				return
 			}
 			require.Contains(t, o.Refused, tt.refused)
-			require.Empty(t, deadletter.OfferOf(deadletter.Reprocess, tt.message, deadletter.Verdict{Kind: deadletter.NeverApplied}, tt.s, tt.c, noon).Refused,
+			require.Empty(t, deadletter.OfferOf(deadletter.Reprocess, tt.message,
+				deadletter.Verdict{Kind: deadletter.NeverApplied}, tt.s, tt.c, noon).Refused,
 				"reprocessing is always allowed")
 		})
 	}
@@ -104,22 +143,59 @@ func full() *amqp.Message {
 	text := func(s string) *string { return &s }
 	sequence, when := uint32(3), noon.Local()
 	return &amqp.Message{
-		Header:              &amqp.MessageHeader{Durable: true, Priority: 9, TTL: 24 * time.Hour, FirstAcquirer: true, DeliveryCount: 4},
+		Header: &amqp.MessageHeader{
+			Durable:       true,
+			Priority:      9,
+			TTL:           24 * time.Hour,
+			FirstAcquirer: true,
+			DeliveryCount: 4,
+		},
 		DeliveryAnnotations: amqp.Annotations{"x-opt-lock-token": amqp.UUID{1}},
 		Annotations: amqp.Annotations{
-			"x-opt-sequence-number": int64(7), "x-opt-enqueued-time": when, "x-opt-locked-until": when, "x-opt-deadletter-source": "orders",
-			"x-opt-message-state": int32(0), "x-opt-enqueue-sequence-number": int64(7), "x-opt-scheduled-enqueue-time": when,
-			"x-opt-partition-key": "s1", "own": int32(1),
+			"x-opt-sequence-number":         int64(7),
+			"x-opt-enqueued-time":           when,
+			"x-opt-locked-until":            when,
+			"x-opt-deadletter-source":       "orders",
+			"x-opt-message-state":           int32(0),
+			"x-opt-enqueue-sequence-number": int64(7),
+			"x-opt-scheduled-enqueue-time":  when,
+			"x-opt-partition-key":           "s1",
+			"own":                           int32(1),
 		},
 		Properties: &amqp.MessageProperties{
-			MessageID: "m1", UserID: []byte("u"), To: text("x"), Subject: text("order"), ReplyTo: text("r"), CorrelationID: "c1",
-			ContentType: text("application/json"), ContentEncoding: text("identity"), AbsoluteExpiryTime: &when, CreationTime: &when,
-			GroupID: text("s1"), GroupSequence: &sequence, ReplyToGroupID: text("rs"),
+			MessageID:          "m1",
+			UserID:             []byte("u"),
+			To:                 text("x"),
+			Subject:            text("order"),
+			ReplyTo:            text("r"),
+			CorrelationID:      "c1",
+			ContentType:        text("application/json"),
+			ContentEncoding:    text("identity"),
+			AbsoluteExpiryTime: &when,
+			CreationTime:       &when,
+			GroupID:            text("s1"),
+			GroupSequence:      &sequence,
+			ReplyToGroupID:     text("rs"),
 		},
 		ApplicationProperties: map[string]any{
-			"DeadLetterReason": "BodyNotObject", "DeadLetterErrorDescription": "...", worker.PropertyReason: "BodyNotObject",
-			worker.PropertyDocumentID: "m1", worker.PropertyStoredHash: "a", worker.PropertyArrivedHash: "b", worker.PropertyPaths: "/a", worker.PropertyVersion: "1",
-			"tenant": "t1", "a": int64(1), "b": "2", "c": true, "null": nil, "empty": "", "int": int32(-1), "ubyte": uint8(1), "double": 1.5, "bin": []byte{0},
+			"DeadLetterReason":           "BodyNotObject",
+			"DeadLetterErrorDescription": "...",
+			worker.PropertyReason:        "BodyNotObject",
+			worker.PropertyDocumentID:    "m1",
+			worker.PropertyStoredHash:    "a",
+			worker.PropertyArrivedHash:   "b",
+			worker.PropertyPaths:         "/a",
+			worker.PropertyVersion:       "1",
+			"tenant":                     "t1",
+			"a":                          int64(1),
+			"b":                          "2",
+			"c":                          true,
+			"null":                       nil,
+			"empty":                      "",
+			"int":                        int32(-1),
+			"ubyte":                      uint8(1),
+			"double":                     1.5,
+			"bin":                        []byte{0},
 		},
 		Data: [][]byte{[]byte("body")}, Footer: amqp.Annotations{"f": int32(1)},
 	}
@@ -138,6 +214,7 @@ func copied(t *testing.T, l *deadletter.DeadLetter, c deadletter.Choice, plain b
 	b, err := deadletter.Copy(l, c, noon, plain)
 	require.NoError(t, err)
 	require.Equal(t, before, string(l.Encoded), "the original is unchanged")
+
 	var m amqp.Message
 	require.NoError(t, m.UnmarshalBinary(b))
 	return &m
@@ -145,12 +222,23 @@ func copied(t *testing.T, l *deadletter.DeadLetter, c deadletter.Choice, plain b
 
 func TestCopy_KeepsSenderFields(t *testing.T) {
 	want := full()
-	want.Header.FirstAcquirer, want.Header.DeliveryCount = false, 0
+	want.Header.FirstAcquirer = false
+	want.Header.DeliveryCount = 0
 	want.DeliveryAnnotations = nil
 	want.Annotations = amqp.Annotations{"x-opt-partition-key": "s1", "own": int32(1)}
 	want.ApplicationProperties = map[string]any{
-		"tenant": "t1", "a": int64(1), "b": "2", "c": true, "null": nil, "empty": "", "int": int32(-1), "ubyte": uint8(1), "double": 1.5, "bin": []byte{0},
+		"tenant": "t1",
+		"a":      int64(1),
+		"b":      "2",
+		"c":      true,
+		"null":   nil,
+		"empty":  "",
+		"int":    int32(-1),
+		"ubyte":  uint8(1),
+		"double": 1.5,
+		"bin":    []byte{0},
 	}
+
 	require.Equal(t, want, copied(t, encodedMessage(t, full()), deadletter.Choice{}, true))
 	want.ApplicationProperties[deadletter.PropertyResubmitCount] = int32(1)
 	want.ApplicationProperties[deadletter.PropertyResubmitAt] = noon.Local()
@@ -158,9 +246,17 @@ func TestCopy_KeepsSenderFields(t *testing.T) {
 }
 
 func TestCopy_IncrementsCount(t *testing.T) {
-	l := encodedMessage(t, &amqp.Message{ApplicationProperties: map[string]any{deadletter.PropertyResubmitCount: int32(2), deadletter.PropertyResubmitAt: noon.Add(-time.Hour)}})
+	l := encodedMessage(t, &amqp.Message{
+		ApplicationProperties: map[string]any{
+			deadletter.PropertyResubmitCount: int32(2),
+			deadletter.PropertyResubmitAt:    noon.Add(-time.Hour),
+		},
+	})
 	m := copied(t, l, deadletter.Choice{}, false)
-	require.Equal(t, map[string]any{deadletter.PropertyResubmitCount: int32(3), deadletter.PropertyResubmitAt: noon.Local()}, m.ApplicationProperties)
+	require.Equal(t, map[string]any{
+		deadletter.PropertyResubmitCount: int32(3),
+		deadletter.PropertyResubmitAt:    noon.Local(),
+	}, m.ApplicationProperties)
 }
 
 func TestCopy_NewTTLReplacesTimestamps(t *testing.T) {
@@ -170,7 +266,9 @@ func TestCopy_NewTTLReplacesTimestamps(t *testing.T) {
 	require.Nil(t, m.Properties.AbsoluteExpiryTime)
 	require.Nil(t, m.Properties.CreationTime)
 	require.Equal(t, "c1", m.Properties.CorrelationID)
-	m = copied(t, encodedMessage(t, &amqp.Message{Data: [][]byte{{1}}}), deadletter.Choice{NewTTL: deadletter.TTL(time.Hour)}, true)
+
+	m = copied(t, encodedMessage(t, &amqp.Message{Data: [][]byte{{1}}}),
+		deadletter.Choice{NewTTL: deadletter.TTL(time.Hour)}, true)
 	require.Equal(t, time.Hour, m.Header.TTL, "a missing header is added")
 }
 
@@ -204,14 +302,14 @@ func TestCopy_PreservesUndecodableProperty(t *testing.T) {
 
 func TestResubmit_KeepsSecondMessageWithinDuplicateWindow(t *testing.T) {
 	const window = 10 * time.Minute
-	for name, resubmit := range map[string]func(w *world, first, second int64) []deadletter.Outcome{
-		"together": func(w *world, first, second int64) []deadletter.Outcome {
+	for name, resubmit := range map[string]func(w *fixture, first, second int64) []deadletter.Outcome{
+		"together": func(w *fixture, first, second int64) []deadletter.Outcome {
 			return w.act(command(deadletter.Resubmit), first, second)
 		},
-		"one after the other": func(w *world, first, second int64) []deadletter.Outcome {
+		"one after the other": func(w *fixture, first, second int64) []deadletter.Outcome {
 			return append(w.act(command(deadletter.Resubmit), first), w.act(command(deadletter.Resubmit), second)...)
 		},
-		"by a plan": func(w *world, _, _ int64) []deadletter.Outcome {
+		"by a plan": func(w *fixture, _, _ int64) []deadletter.Outcome {
 			_, steps, _ := w.plan(deadletter.Planning{Action: deadletter.Resubmit})
 			a := application(steps)
 			a.Pace.Canary = []int{10}
@@ -224,13 +322,14 @@ func TestResubmit_KeepsSecondMessageWithinDuplicateWindow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{
 				queue: func(q *servicebus.Queue) {
-					q.RequiresDuplicateDetection, q.DuplicateDetectionHistoryTimeWindow = true, window
+					q.RequiresDuplicateDetection = true
+					q.DuplicateDetectionHistoryTimeWindow = window
 				},
 				settings: func(s *deadletter.Settings) { s.Duplicates.Window = window },
-			}, func(t *testing.T, w *world) {
-				first := w.bury("Timeout", message("m1", `{"a":1}`))
+			}, func(t *testing.T, w *fixture) {
+				first := w.deadLetter("Timeout", message("m1", `{"a":1}`))
 				time.Sleep(window + time.Second)
-				second := w.bury("Timeout", message("m1", `{"a":2}`))
+				second := w.deadLetter("Timeout", message("m1", `{"a":2}`))
 				time.Sleep(window + time.Second)
 				out := resubmit(w, first, second)
 				require.Equal(t, deadletter.Resubmitted, out[0].Result, out[0].Detail)
@@ -238,6 +337,7 @@ func TestResubmit_KeepsSecondMessageWithinDuplicateWindow(t *testing.T) {
 				require.Contains(t, out[1].Detail, "duplicate detection has dropped it")
 				require.Equal(t, 1, w.count("orders").Active)
 				require.Equal(t, 1, w.count(dead).Active, "the dead letter of a dropped copy is kept")
+
 				time.Sleep(window + time.Second)
 				require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), second)[0].Result)
 				require.Equal(t, 2, w.count("orders").Active)
@@ -247,8 +347,13 @@ func TestResubmit_KeepsSecondMessageWithinDuplicateWindow(t *testing.T) {
 }
 
 func TestImport_DetectsDroppedSecondEdit(t *testing.T) {
-	const line = `{"message_id":"m1","message_annotations":{"map":[["x-opt-sequence-number",3],["x-opt-enqueued-time",{"timestamp":"1999-01-01T00:00:00Z"}]]},"body":{"a":%d}}`
-	inBubble(t, setup{queue: detectsTenMinutes, settings: func(s *deadletter.Settings) { s.Duplicates = tenMin }}, func(t *testing.T, w *world) {
+	const line = `{"message_id":"m1",` +
+		`"message_annotations":{"map":[["x-opt-sequence-number",3],` +
+		`["x-opt-enqueued-time",{"timestamp":"1999-01-01T00:00:00Z"}]]},"body":{"a":%d}}`
+	inBubble(t, setup{
+		queue:    detectsTenMinutes,
+		settings: func(s *deadletter.Settings) { s.Duplicates = tenMin },
+	}, func(t *testing.T, w *fixture) {
 		for body, want := range []deadletter.Result{deadletter.Resubmitted, deadletter.NotSeen} {
 			l, err := deadletter.ImportLine(fmt.Appendf(nil, line, body))
 			require.NoError(t, err)

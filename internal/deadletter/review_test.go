@@ -18,16 +18,16 @@ import (
 )
 
 func TestList_IsReadOnly(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		w.apply("applied", `{"amount":40}`)
 		w.apply("taken", `{"amount":40,"note":"a"}`)
 		w.mem.Plant("foreign", worker.Record{Type: "order", Content: []byte(`{}`)})
-		w.bury("MaxDeliveryCountExceeded", message("applied", `{"amount":4e1}`))
-		w.bury("MaxDeliveryCountExceeded", message("never", `{"amount":1}`))
-		w.bury("ContentConflict", message("taken", `{"amount":50,"extra":true}`))
-		w.bury("NotJSON", message("broken", `not json`))
-		w.bury("MissingMessageId", message("", `{}`))
-		w.bury("StoredHashMissing", message("foreign", `{}`))
+		w.deadLetter("MaxDeliveryCountExceeded", message("applied", `{"amount":4e1}`))
+		w.deadLetter("MaxDeliveryCountExceeded", message("never", `{"amount":1}`))
+		w.deadLetter("ContentConflict", message("taken", `{"amount":50,"extra":true}`))
+		w.deadLetter("NotJSON", message("broken", `not json`))
+		w.deadLetter("MissingMessageId", message("", `{}`))
+		w.deadLetter("StoredHashMissing", message("foreign", `{}`))
 		before := w.count(dead)
 		got := map[string]deadletter.Kind{}
 		items := w.list(deadletter.Filter{})
@@ -53,13 +53,13 @@ func TestList_IsReadOnly(t *testing.T) {
 }
 
 func TestList_DistinguishesEqualMessageIDs(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		const n = 250
 		for range n {
 			_, err := w.SendEncoded("orders", encode(t, message("same", `{"a":1}`)))
 			require.NoError(t, err)
 		}
-		w.buryAll("X")
+		w.deadLetterAll("X")
 		seen := map[int64]bool{}
 		for _, item := range w.list(deadletter.Filter{}) {
 			seen[item.DeadLetter.Sequence] = true
@@ -69,19 +69,20 @@ func TestList_DistinguishesEqualMessageIDs(t *testing.T) {
 }
 
 func TestList_ReportsBrokerError(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for i := range 150 {
 			_, err := w.SendEncoded("orders", encode(t, message(fmt.Sprint(i), `{}`)))
 			require.NoError(t, err)
 		}
 
-		w.buryAll("X")
+		w.deadLetterAll("X")
 		w.faults.Add(fault.On(history.Peek).Nth(2).Always().Before(fault.Reply(401, 0)))
 		n := 0
 		var failed error
 		for item, err := range w.review.List(t.Context(), deadletter.Filter{}) {
 			if failed = err; err == nil {
 				require.NotNil(t, item.DeadLetter)
+
 				n++
 			}
 		}
@@ -92,8 +93,8 @@ func TestList_ReportsBrokerError(t *testing.T) {
 }
 
 func TestList_ReportsCancellation(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(1000, plain)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(1000, plain)
 		for _, at := range []int{1, 50, 100, 150, 999} {
 			ctx, cancel := context.WithCancel(t.Context())
 			n, failed := 0, error(nil)
@@ -105,19 +106,21 @@ func TestList_ReportsCancellation(t *testing.T) {
 					cancel()
 				}
 			}
+
 			cancel()
-			require.True(t, n == 1000 || errors.Is(failed, context.Canceled), "cancelled at %d, %d were listed: %v", at, n, failed)
+			require.True(t, n == 1000 || errors.Is(failed, context.Canceled), "cancelled at %d, %d were listed: %v", at,
+				n, failed)
 		}
 	})
 }
 
 func TestList_AllowsEarlyBreak(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for i := range 150 {
 			_, err := w.SendEncoded("orders", encode(t, message(fmt.Sprint(i), `{}`)))
 			require.NoError(t, err)
 		}
-		w.buryAll("X")
+		w.deadLetterAll("X")
 		for range w.review.List(t.Context(), deadletter.Filter{}) {
 			break
 		}
@@ -127,22 +130,28 @@ func TestList_AllowsEarlyBreak(t *testing.T) {
 }
 
 func TestList_AppliesFilters(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		w.apply("a", `{"n":1}`)
-		w.bury("One", message("a", `{"n":1}`))
+		w.deadLetter("One", message("a", `{"n":1}`))
 		time.Sleep(time.Hour)
 		middle := time.Now()
-		w.bury("Two", message("b", `{"n":2}`))
-		last := w.bury("Two", message("c", `{"n":3}`))
+		w.deadLetter("Two", message("b", `{"n":2}`))
+		last := w.deadLetter("Two", message("c", `{"n":3}`))
 		for name, tt := range map[string]struct {
 			f    deadletter.Filter
 			want string
 		}{
-			"all": {deadletter.Filter{}, "a b c"}, "by verdict": {deadletter.Filter{Kinds: []deadletter.Kind{deadletter.NeverApplied}}, "b c"},
-			"by reason": {deadletter.Filter{Reasons: []string{"One", "Three"}}, "a"}, "by id": {deadletter.Filter{MessageIDs: []string{"b", "none"}}, "b"},
-			"before": {deadletter.Filter{Before: middle}, "a"}, "after": {deadletter.Filter{After: middle}, "b c"},
-			"from a number": {deadletter.Filter{FirstSequence: last}, "c"}, "to a number": {deadletter.Filter{LastSequence: last - 1}, "a b"},
-			"both": {deadletter.Filter{Reasons: []string{"Two"}, Kinds: []deadletter.Kind{deadletter.AlreadyApplied}}, ""},
+			"all":           {deadletter.Filter{}, "a b c"},
+			"by verdict":    {deadletter.Filter{Kinds: []deadletter.Kind{deadletter.NeverApplied}}, "b c"},
+			"by reason":     {deadletter.Filter{Reasons: []string{"One", "Three"}}, "a"},
+			"by id":         {deadletter.Filter{MessageIDs: []string{"b", "none"}}, "b"},
+			"before":        {deadletter.Filter{Before: middle}, "a"},
+			"after":         {deadletter.Filter{After: middle}, "b c"},
+			"from a number": {deadletter.Filter{FirstSequence: last}, "c"},
+			"to a number":   {deadletter.Filter{LastSequence: last - 1}, "a b"},
+			"both": {
+				deadletter.Filter{Reasons: []string{"Two"}, Kinds: []deadletter.Kind{deadletter.AlreadyApplied}}, "",
+			},
 		} {
 			var got []string
 			for _, item := range w.list(tt.f) {
@@ -155,18 +164,19 @@ func TestList_AppliesFilters(t *testing.T) {
 }
 
 func TestList_HandlesMessagesThatPanicSDK(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		var poison []int64
 		for i, reason := range []any{int32(1), true, nil} {
-			poison = append(poison, w.bury(reason, message(fmt.Sprintf("pn-%d", i+1), `{"orderId":1}`)))
+			poison = append(poison, w.deadLetter(reason, message(fmt.Sprintf("pn-%d", i+1), `{"orderId":1}`)))
 		}
 
-		fine := w.bury("X", message("ok-1", `{"orderId":2}`))
+		fine := w.deadLetter("X", message("ok-1", `{"orderId":2}`))
 		items := w.list(deadletter.Filter{})
 		require.Len(t, items, 4)
 		require.Equal(t, "int(1)", items[0].DeadLetter.Reason())
 		require.Equal(t, "true", items[1].DeadLetter.Reason())
 		require.Equal(t, "", items[2].DeadLetter.Reason())
+
 		for _, out := range w.act(command(deadletter.Reprocess), append(poison, fine)...) {
 			require.Equal(t, deadletter.Applied, out.Result, out.Detail)
 		}
@@ -177,11 +187,12 @@ func TestList_HandlesMessagesThatPanicSDK(t *testing.T) {
 }
 
 func TestFind_ReportsAbsence(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("a", `{}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("a", `{}`))
 		item, err := w.review.Find(t.Context(), n)
 		require.NoError(t, err)
 		require.Equal(t, n, item.DeadLetter.Sequence)
+
 		for _, absent := range []int64{n - 1, n + 1} {
 			_, err = w.review.Find(t.Context(), absent)
 			require.ErrorIs(t, err, deadletter.ErrAbsent)
@@ -190,23 +201,25 @@ func TestFind_ReportsAbsence(t *testing.T) {
 }
 
 func TestExamine_UndecidedDuringOutage(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.bury("X", message("a", `{}`))
-		w.bury("X", message("b", `no`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.deadLetter("X", message("a", `{}`))
+		w.deadLetter("X", message("b", `no`))
 		down := deadletter.NewReviewer(nil, downPipeline{Pipeline: w.pipeline}, w.journal, w.settings)
 		items := w.list(deadletter.Filter{})
 		require.Equal(t, deadletter.Undecided, down.Examine(t.Context(), items[0].DeadLetter).Verdict.Kind)
 		require.True(t, down.Examine(t.Context(), items[0].DeadLetter).Verdict.Retry)
-		require.Equal(t, deadletter.Unreadable, down.Examine(t.Context(), items[1].DeadLetter).Verdict.Kind, "this verdict does not need the store")
+		require.Equal(t, deadletter.Unreadable, down.Examine(t.Context(), items[1].DeadLetter).Verdict.Kind,
+			"this verdict does not need the store")
 	})
 }
 
 func TestExamine_WarnsBeyondRecordTTL(t *testing.T) {
 	memory := func(s *deadletter.Settings) { s.KeyMemory = 30 * time.Minute }
-	inBubble(t, setup{settings: memory}, func(t *testing.T, w *world) {
+	inBubble(t, setup{settings: memory}, func(t *testing.T, w *fixture) {
 		w.apply("m1", `{"a":1}`)
-		n := w.bury("MaxDeliveryCountExceeded", message("m1", `{"a":1}`))
+		n := w.deadLetter("MaxDeliveryCountExceeded", message("m1", `{"a":1}`))
 		require.Equal(t, deadletter.AlreadyApplied, w.list(deadletter.Filter{})[0].Verdict.Kind)
+
 		time.Sleep(31 * time.Minute)
 		w.mem.Remove("m1")
 		item := w.list(deadletter.Filter{})[0]
@@ -225,25 +238,27 @@ func TestExamine_WarnsBeyondRecordTTL(t *testing.T) {
 }
 
 func TestBodyOf_TruncatesLargeBody(t *testing.T) {
-	inBubble(t, setup{broker: func(o *servicebus.Options) { o.MaxMessageSize = 8 << 20 }}, func(t *testing.T, w *world) {
-		w.bury("X", message("a", strings.Repeat("x", 4<<20)))
-		item := w.list(deadletter.Filter{})[0]
-		b := deadletter.BodyOf(item.DeadLetter.Message, 4096)
-		require.Equal(t, 4<<20, b.Bytes)
-		require.Len(t, b.Text, 4096)
-		require.True(t, b.Cut)
-	})
+	inBubble(t,
+		setup{broker: func(o *servicebus.Options) { o.MaxMessageSize = 8 << 20 }}, func(t *testing.T, w *fixture) {
+			w.deadLetter("X", message("a", strings.Repeat("x", 4<<20)))
+			item := w.list(deadletter.Filter{})[0]
+			b := deadletter.BodyOf(item.DeadLetter.Message, 4096)
+			require.Equal(t, 4<<20, b.Bytes)
+			require.Len(t, b.Text, 4096)
+			require.True(t, b.Cut)
+		})
 }
 
 var errTest = errors.New("planned")
 
 func TestExamine_UnreadableReportsRecord(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		w.apply("1", `{"n":1}`)
-		w.bury("NotJSON", message("1", `{"n":`))
-		w.bury("NotJSON", message("2", `{"n":`))
+		w.deadLetter("NotJSON", message("1", `{"n":`))
+		w.deadLetter("NotJSON", message("2", `{"n":`))
 		items := w.list(deadletter.Filter{})
 		require.Len(t, items, 2)
+
 		for _, i := range items {
 			require.Equal(t, deadletter.Unreadable, i.Verdict.Kind)
 			require.Empty(t, i.Changes(), "an unreadable body has no diff")
@@ -254,7 +269,8 @@ func TestExamine_UnreadableReportsRecord(t *testing.T) {
 		require.False(t, items[0].Verdict.CommittedAt.IsZero())
 		require.Contains(t, items[1].Verdict.Detail, "Nothing is stored under its key")
 
-		item := deadletter.NewReviewer(nil, downPipeline{Pipeline: w.pipeline}, w.journal, w.settings).Examine(t.Context(), items[0].DeadLetter)
+		item := deadletter.NewReviewer(nil, downPipeline{Pipeline: w.pipeline}, w.journal, w.settings).Examine(
+			t.Context(), items[0].DeadLetter)
 		require.Equal(t, deadletter.Unreadable, item.Verdict.Kind, "this verdict does not need the store")
 		require.Contains(t, item.Verdict.Detail, "could not be read")
 	})

@@ -25,10 +25,11 @@ func project(_ context.Context, m worker.Message) (worker.Effects, error) {
 }
 
 func TestExamine_DistinguishesStale(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		partition, err := admission.ParsePartitionSource("property:customer")
 		require.NoError(t, err)
-		w.pipeline, err = worker.NewPipeline(worker.Config{Admission: admission.Config{Partition: partition}}, w.store, worker.HandlerFunc(project))
+		w.pipeline, err = worker.NewPipeline(worker.Config{Admission: admission.Config{Partition: partition}}, w.store,
+			worker.HandlerFunc(project))
 		require.NoError(t, err)
 		w.review = w.reviewer()
 		event := func(id, body string) *amqp.Message {
@@ -42,10 +43,11 @@ func TestExamine_DistinguishesStale(t *testing.T) {
 		}
 		require.Equal(t, worker.Created, process("e2", `{"version":2}`).Judgement)
 		require.Equal(t, worker.Stale, process("e1", `{"version":1}`).Judgement)
-		newest := w.bury("X", event("e2", `{"version":2}`))
-		processed := w.bury("X", event("e1", `{"version":1}`))
-		other := w.bury("X", event("e1", `{"version":9}`))
-		unseen := w.bury("X", event("e0", `{"version":0}`))
+
+		newest := w.deadLetter("X", event("e2", `{"version":2}`))
+		processed := w.deadLetter("X", event("e1", `{"version":1}`))
+		other := w.deadLetter("X", event("e1", `{"version":9}`))
+		unseen := w.deadLetter("X", event("e0", `{"version":0}`))
 
 		items := w.list(deadletter.Filter{})
 		kinds := map[int64]deadletter.Kind{}
@@ -53,12 +55,20 @@ func TestExamine_DistinguishesStale(t *testing.T) {
 			kinds[i.DeadLetter.Sequence] = i.Verdict.Kind
 		}
 
-		require.Equal(t, map[int64]deadletter.Kind{newest: deadletter.AlreadyApplied, processed: deadletter.Stale, other: deadletter.Conflict, unseen: deadletter.NeverApplied}, kinds)
+		require.Equal(t, map[int64]deadletter.Kind{
+			newest:    deadletter.AlreadyApplied,
+			processed: deadletter.Stale,
+			other:     deadletter.Conflict,
+			unseen:    deadletter.NeverApplied,
+		}, kinds)
+
 		require.JSONEq(t, `{"state":"kept"}`, string(items[0].Verdict.Outcome))
 		require.Contains(t, items[0].Absence, "without a document")
 		require.Contains(t, items[1].Verdict.Meaning(), "changed nothing: an equal or newer version was stored")
 
-		_, steps, _ := w.plan(deadletter.Planning{Filter: deadletter.Filter{Sequences: map[int64]bool{processed: true}}})
+		_, steps, _ := w.plan(deadletter.Planning{
+			Filter: deadletter.Filter{Sequences: map[int64]bool{processed: true}},
+		})
 		require.Equal(t, deadletter.Discard, steps[0].Action, "a stale message is not reprocessed")
 		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Resubmit), processed)[0].Result)
 		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Reprocess), other)[0].Result)

@@ -14,9 +14,9 @@ import (
 )
 
 func TestResubmit_RetriesThrottledRequests(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.bury("X", message("earlier", `{"a":1}`))
-		n := w.bury("X", message("m", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.deadLetter("X", message("earlier", `{"a":1}`))
+		n := w.deadLetter("X", message("m", `{"a":1}`))
 		for _, op := range []string{history.Peek, history.Abandon, history.Complete} {
 			w.faults.Add(fault.On(op).Times(3).Before(fault.Action{Kind: fault.Refuse, Status: 503}))
 		}
@@ -31,11 +31,11 @@ func TestResubmit_RetriesThrottledRequests(t *testing.T) {
 
 func TestResubmit_SendsMoreThanTheBatchLimit(t *testing.T) {
 	premium := func(q *servicebus.Queue) { q.MaxMessageSize = 4 << 20 }
-	inBubble(t, setup{queue: premium}, func(t *testing.T, w *world) {
+	inBubble(t, setup{queue: premium}, func(t *testing.T, w *fixture) {
 		m := message("m", `{"a":"`+strings.Repeat("x", 1_200_000)+`"}`)
 		m.ApplicationProperties = map[string]any{worker.PropertyRetry: "{}"}
 
-		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), w.bury("X", m))[0].Result)
+		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), w.deadLetter("X", m))[0].Result)
 		sent := w.messages("orders")[0].Message
 		require.Equal(t, m.Data, sent.Data)
 		require.NotContains(t, sent.ApplicationProperties, worker.PropertyRetry)
@@ -44,7 +44,7 @@ func TestResubmit_SendsMoreThanTheBatchLimit(t *testing.T) {
 
 func TestMessages_DetectsAPartitionedEntity(t *testing.T) {
 	for first, want := range map[int64]bool{1: false, 51<<48 + 1: true} {
-		r := deadletter.NewReviewer(endless{messages: first}, nil, nil, deadletter.Settings{})
+		r := deadletter.NewReviewer(generatingBroker{messages: first}, nil, nil, deadletter.Settings{})
 		for _, err := range r.Messages(t.Context(), first, 0) {
 			require.NoError(t, err)
 		}

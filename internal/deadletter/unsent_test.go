@@ -11,23 +11,32 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// away is an unavailable destination.
-type away struct{}
+// unavailableSender is an unavailable destination.
+type unavailableSender struct{}
 
-func (away) Send(context.Context, string, []*azservicebus.AMQPAnnotatedMessage) error { return errTest }
-func (away) Close(context.Context) error                                              { return nil }
+func (unavailableSender) Send(context.Context, string, []*azservicebus.AMQPAnnotatedMessage) error {
+	return errTest
+}
+func (unavailableSender) Close(context.Context) error { return nil }
 
 func TestReprocess_ReportsUnsentMessages(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		var err error
-		w.pipeline, err = worker.NewPipeline(worker.Config{Outbox: worker.OutboxConfig{Sender: away{}, Destinations: []string{"stock"}}}, w.store,
+		w.pipeline, err = worker.NewPipeline(worker.Config{
+			Outbox: worker.OutboxConfig{Sender: unavailableSender{}, Destinations: []string{"stock"}},
+		}, w.store,
 			worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
-				return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(worker.Outgoing{Name: "reserve", To: "stock", Body: m.Body}), nil
+				return worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(worker.Outgoing{
+					Name: "reserve",
+					To:   "stock",
+					Body: m.Body,
+				}), nil
 			}))
+
 		require.NoError(t, err)
 		w.review = w.reviewer()
 		for _, want := range []deadletter.Result{deadletter.Applied, deadletter.Broken} {
-			out := w.act(command(deadletter.Reprocess), w.bury("X", message("m1", `{"a":1}`)))[0]
+			out := w.act(command(deadletter.Reprocess), w.deadLetter("X", message("m1", `{"a":1}`)))[0]
 			require.Equal(t, want, out.Result)
 			require.Contains(t, out.Detail, "could not be sent now")
 		}

@@ -39,9 +39,16 @@ func judged(j worker.Judgement) worker.Result {
 	if j.Committed() {
 		c = worker.CauseCommitted
 	}
+
 	return worker.Result{
 		Admitted: true, Cause: c, Judgement: j, ArrivedHash: "arrived",
-		Outcome: worker.Outcome{Existing: &worker.Record{CommittedAt: noon, Fingerprint: &fingerprint.Fingerprint{Hash: "stored"}, MissingParts: []string{"line-2"}}},
+		Outcome: worker.Outcome{
+			Existing: &worker.Record{
+				CommittedAt:  noon,
+				Fingerprint:  &fingerprint.Fingerprint{Hash: "stored"},
+				MissingParts: []string{"line-2"},
+			},
+		},
 	}
 }
 
@@ -52,15 +59,23 @@ func stale(j worker.Judgement) worker.Result {
 }
 
 func TestDecide_UnknownRecordIsNotOutage(t *testing.T) {
-	v := deadletter.Verdict{Kind: deadletter.Undecided, Reason: reason.StoredRecordUnknown, Detail: "Process it with that version."}
+	v := deadletter.Verdict{
+		Kind:   deadletter.Undecided,
+		Reason: reason.StoredRecordUnknown,
+		Detail: "Process it with that version.",
+	}
 	require.NotContains(t, v.Meaning(), "no answer")
+
 	for _, o := range deadletter.Offers(messageOf(noon, nil), v, deadletter.Settings{}, deadletter.Choice{}, noon) {
 		require.Contains(t, o.Refused, "Process it with that version.")
 	}
 }
 
 func TestDecide_Kinds(t *testing.T) {
-	nothing := worker.Result{Admitted: true, Commit: worker.Commit{Fingerprint: fingerprint.Fingerprint{Hash: "configured"}}}
+	nothing := worker.Result{
+		Admitted: true,
+		Commit:   worker.Commit{Fingerprint: fingerprint.Fingerprint{Hash: "configured"}},
+	}
 	hour := deadletter.Settings{KeyMemory: time.Hour}
 	for _, tt := range []struct {
 		name    string
@@ -71,30 +86,65 @@ func TestDecide_Kinds(t *testing.T) {
 	}{
 		{"equal content is stored", messageOf(noon, nil), judged(worker.Duplicate), hour, deadletter.AlreadyApplied},
 		{"equal content was stale", messageOf(noon, nil), stale(worker.Duplicate), hour, deadletter.Stale},
-		{"an earlier delivery was stale", messageOf(noon, nil), stale(worker.Redelivered), hour, deadletter.Stale},
+		{"earlier delivery was stale", messageOf(noon, nil), stale(worker.Redelivered), hour, deadletter.Stale},
 		{"other content was stale", messageOf(noon, nil), stale(worker.Conflict), hour, deadletter.Conflict},
-		{"record from a newer release", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseUncertain, Judgement: worker.UnknownRecord, Reason: reason.StoredRecordUnknown}, hour, deadletter.Undecided},
+		{"record from a newer release", messageOf(noon, nil), worker.Result{
+			Admitted:  true,
+			Cause:     worker.CauseUncertain,
+			Judgement: worker.UnknownRecord,
+			Reason:    reason.StoredRecordUnknown,
+		}, hour, deadletter.Undecided},
 		{"other content is stored", messageOf(noon, nil), judged(worker.Conflict), hour, deadletter.Conflict},
 		{"documents are missing", messageOf(noon, nil), judged(worker.Incomplete), hour, deadletter.Incomplete},
-		{"stored document without hash", messageOf(noon, nil), judged(worker.HashMissing), hour, deadletter.HashMissing},
+		{
+			"stored document without hash", messageOf(noon, nil), judged(worker.HashMissing), hour,
+			deadletter.HashMissing,
+		},
 		{"the id belongs to another key", messageOf(noon, nil), judged(worker.OtherKey), hour, deadletter.OtherKey},
-		{"admission fails", messageOf(noon, nil), worker.Result{Cause: worker.CauseRefused, Reason: reason.NotJSON}, hour, deadletter.Unreadable},
-		{"the store is down", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseUnavailable, Err: errors.New("503")}, hour, deadletter.Undecided},
-		{"store access denied", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseMisconfigured, Err: errors.New("403")}, hour, deadletter.Undecided},
-		{"cancelled", messageOf(noon, nil), worker.Result{Admitted: true, Cause: worker.CauseStopped, Err: context.Canceled}, hour, deadletter.Undecided},
+		{
+			"admission fails", messageOf(noon, nil), worker.Result{Cause: worker.CauseRefused, Reason: reason.NotJSON},
+			hour, deadletter.Unreadable,
+		},
+		{"the store is down", messageOf(noon, nil), worker.Result{
+			Admitted: true,
+			Cause:    worker.CauseUnavailable,
+			Err:      errors.New("503"),
+		}, hour, deadletter.Undecided},
+		{"store access denied", messageOf(noon, nil), worker.Result{
+			Admitted: true,
+			Cause:    worker.CauseMisconfigured,
+			Err:      errors.New("403"),
+		}, hour, deadletter.Undecided},
+		{"cancelled", messageOf(noon, nil), worker.Result{
+			Admitted: true,
+			Cause:    worker.CauseStopped,
+			Err:      context.Canceled,
+		}, hour, deadletter.Undecided},
 		{"empty result", messageOf(noon, nil), worker.Result{}, hour, deadletter.Undecided},
 		{"nothing is stored", messageOf(noon.Add(-59*time.Minute), nil), nothing, hour, deadletter.NeverApplied},
-		{"no record, and records never expire", messageOf(noon.Add(-9999*time.Hour), nil), nothing, deadletter.Settings{}, deadletter.NeverApplied},
+		{
+			"no record, and records never expire", messageOf(noon.Add(-9999*time.Hour), nil), nothing,
+			deadletter.Settings{}, deadletter.NeverApplied,
+		},
 		{"record may have expired", messageOf(noon.Add(-time.Hour), nil), nothing, hour, deadletter.KeyForgotten},
 		{"no record, unknown age", messageOf(time.Time{}, nil), nothing, hour, deadletter.KeyForgotten},
-		{"no record after a conflict", messageOf(noon, map[string]any{"DeadLetterReason": reason.ContentConflict}), nothing, hour, deadletter.KeyForgotten},
-		{"no record despite a stored hash", messageOf(noon, map[string]any{worker.PropertyStoredHash: "ab"}), nothing, hour, deadletter.KeyForgotten},
+		{
+			"no record after a conflict", messageOf(noon, map[string]any{"DeadLetterReason": reason.ContentConflict}),
+			nothing, hour, deadletter.KeyForgotten,
+		},
+		{
+			"no record despite a stored hash", messageOf(noon, map[string]any{worker.PropertyStoredHash: "ab"}),
+			nothing, hour, deadletter.KeyForgotten,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			got := deadletter.Decide(tt.message, tt.result, tt.s, noon)
 			require.Equal(t, tt.want, got.Kind)
 			require.NotEmpty(t, got.Meaning())
-			for _, o := range deadletter.Offers(tt.message, got, deadletter.Settings{Duplicates: deadletter.DuplicateDetection{Known: true}}, deadletter.Choice{}, noon) {
+
+			for _, o := range deadletter.Offers(tt.message, got,
+				deadletter.Settings{Duplicates: deadletter.DuplicateDetection{Known: true}}, deadletter.Choice{},
+				noon) {
 				require.NotEmpty(t, o.Label)
 				require.NotEmpty(t, o.Sentence)
 			}
@@ -107,14 +157,19 @@ func TestDecide_IncludesEvidence(t *testing.T) {
 	require.Equal(t, "stored", v.StoredHash)
 	require.Equal(t, "arrived", v.ArrivedHash)
 	require.Equal(t, noon, v.CommittedAt)
-	v = deadletter.Decide(messageOf(noon, nil), worker.Result{Admitted: true, Commit: worker.Commit{Fingerprint: fingerprint.Fingerprint{Hash: "configured"}}}, deadletter.Settings{}, noon)
+
+	v = deadletter.Decide(messageOf(noon, nil), worker.Result{
+		Admitted: true,
+		Commit:   worker.Commit{Fingerprint: fingerprint.Fingerprint{Hash: "configured"}},
+	}, deadletter.Settings{}, noon)
 	require.Equal(t, "configured", v.ArrivedHash)
 	require.Empty(t, v.StoredHash)
 }
 
 func TestDecide_UnhashableConflictHasNoHash(t *testing.T) {
 	r := judged(worker.Conflict)
-	r.ArrivedHash, r.Commit.Fingerprint.Hash = "", "configured"
+	r.ArrivedHash = ""
+	r.Commit.Fingerprint.Hash = "configured"
 	v := deadletter.Decide(messageOf(noon, nil), r, deadletter.Settings{}, noon)
 	require.Equal(t, "stored", v.StoredHash)
 	require.Empty(t, v.ArrivedHash, "hashes with different parameters are not comparable")
@@ -122,7 +177,11 @@ func TestDecide_UnhashableConflictHasNoHash(t *testing.T) {
 
 func TestFacts_ForwardedOnlyFromOtherQueue(t *testing.T) {
 	l := messageOf(noon, nil)
-	for source, want := range map[string][]deadletter.Fact{"": nil, "Orders": nil, "returns": {{Name: "Forwarded from", Value: "returns"}}} {
+	for source, want := range map[string][]deadletter.Fact{
+		"":        nil,
+		"Orders":  nil,
+		"returns": {{Name: "Forwarded from", Value: "returns"}},
+	} {
 		l.Message.Annotations["x-opt-deadletter-source"] = source
 		require.Equal(t, want, l.Facts("orders"), source)
 	}
@@ -163,7 +222,11 @@ func TestOffers_ByVerdict(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			v := deadletter.Verdict{Kind: kind, Program: "other"}
 			require.Equal(t, tt.first, v.First())
-			offers := deadletter.Offers(messageOf(noon, nil), v, deadletter.Settings{Queue: "orders", Duplicates: deadletter.DuplicateDetection{Known: true}}, deadletter.Choice{}, noon)
+
+			offers := deadletter.Offers(messageOf(noon, nil), v, deadletter.Settings{
+				Queue:      "orders",
+				Duplicates: deadletter.DuplicateDetection{Known: true},
+			}, deadletter.Choice{}, noon)
 			var refused, warned []deadletter.Action
 			for _, o := range offers {
 				if o.Refused != "" {
@@ -202,7 +265,10 @@ func TestNotices_DescribeSession(t *testing.T) {
 	m := message("1", "{}")
 	m.Properties.GroupID = &session
 	l := encodedMessage(t, m)
-	for stops, want := range map[bool]deadletter.NoticeKind{true: deadletter.NoticeStopped, false: deadletter.NoticeSession} {
+	for stops, want := range map[bool]deadletter.NoticeKind{
+		true:  deadletter.NoticeStopped,
+		false: deadletter.NoticeSession,
+	} {
 		s := deadletter.Settings{StopsSessions: stops, Duplicates: deadletter.DuplicateDetection{Known: true}}
 		notices := deadletter.Notices(l, s, noon)
 		require.Len(t, notices, 1)

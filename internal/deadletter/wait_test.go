@@ -17,8 +17,8 @@ import (
 )
 
 func TestAct_LimitsWaitForStore(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		w.store.Down(&worker.UnavailableError{Cause: errors.New("503")})
 		w.patience = 40 * time.Second
 		began := time.Now()
@@ -31,9 +31,9 @@ func TestAct_LimitsWaitForStore(t *testing.T) {
 }
 
 func TestList_WaitsWhileThrottled(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for i := range 30 {
-			w.bury("X", message(fmt.Sprint("m", i), `{"a":1}`))
+			w.deadLetter("X", message(fmt.Sprint("m", i), `{"a":1}`))
 		}
 
 		throttled := downPipeline{Pipeline: w.pipeline, until: time.Now().Add(2 * time.Second)}
@@ -53,11 +53,11 @@ func TestList_WaitsWhileThrottled(t *testing.T) {
 	})
 }
 
-// shuffled returns pages out of order, like a partitioned queue.
-type shuffled struct{ deadletter.Broker }
+// unorderedPeekBroker returns pages out of order, like a partitioned queue.
+type unorderedPeekBroker struct{ deadletter.Broker }
 
-func (s shuffled) Peek(ctx context.Context, from int64, most int) ([]*deadletter.DeadLetter, error) {
-	messages, err := s.Broker.Peek(ctx, from, most)
+func (s unorderedPeekBroker) Peek(ctx context.Context, from int64, limit int) ([]*deadletter.DeadLetter, error) {
+	messages, err := s.Broker.Peek(ctx, from, limit)
 	if len(messages) > 2 {
 		messages[0], messages[2] = messages[2], messages[0]
 	}
@@ -65,11 +65,11 @@ func (s shuffled) Peek(ctx context.Context, from int64, most int) ([]*deadletter
 }
 
 func TestList_RejectsDescendingNumbers(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		for i := range 5 {
-			w.bury("X", message(fmt.Sprint("m", i), `{"a":1}`))
+			w.deadLetter("X", message(fmt.Sprint("m", i), `{"a":1}`))
 		}
-		review := deadletter.NewReviewer(shuffled{w.broker()}, w.pipeline, w.journal, w.settings)
+		review := deadletter.NewReviewer(unorderedPeekBroker{w.broker()}, w.pipeline, w.journal, w.settings)
 		var last error
 		for _, err := range review.List(t.Context(), deadletter.Filter{}) {
 			last = err
@@ -79,18 +79,25 @@ func TestList_RejectsDescendingNumbers(t *testing.T) {
 }
 
 func TestReprocess_LaterVersionNeedsAcknowledgement(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		var all []int64
 		for i := range 3 {
-			all = append(all, w.bury("X", message("multi-a", fmt.Sprintf(`{"a":%d}`, i))))
+			all = append(all, w.deadLetter("X", message("multi-a", fmt.Sprintf(`{"a":%d}`, i))))
 		}
 
 		for _, action := range []deadletter.Action{deadletter.Reprocess, deadletter.Resubmit} {
 			out := w.act(command(action), all[2])[0]
 			require.Equal(t, deadletter.Refused, out.Result)
-			last := deadletter.Application{Command: command(action), Steps: []deadletter.PlanStep{{Sequence: all[2], Action: action}}}
-			require.NoError(t, w.review.DryRun(t.Context(), last, func(would deadletter.Outcome) { require.Equal(t, out, would) }))
-			require.Contains(t, out.Detail, fmt.Sprintf("2 earlier dead letter(s) have the same key and different content, starting with %d", all[0]))
+			last := deadletter.Application{
+				Command: command(action),
+				Steps:   []deadletter.PlanStep{{Sequence: all[2], Action: action}},
+			}
+			require.NoError(t, w.review.DryRun(t.Context(), last, func(would deadletter.Outcome) {
+				require.Equal(t, out, would)
+			}))
+			require.Contains(t, out.Detail,
+				fmt.Sprintf("2 earlier dead letter(s) have the same key and different content, starting with %d",
+					all[0]))
 		}
 
 		item, err := w.review.Find(t.Context(), all[2])
@@ -99,6 +106,7 @@ func TestReprocess_LaterVersionNeedsAcknowledgement(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, all[:2], others)
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), all[0])[0].Result)
+
 		o := command(deadletter.Reprocess)
 		o.Choice.Acknowledged = true
 		require.Equal(t, deadletter.Refused, w.act(o, all[2])[0].Result, "it is a conflict now")
@@ -106,26 +114,26 @@ func TestReprocess_LaterVersionNeedsAcknowledgement(t *testing.T) {
 }
 
 func TestReprocess_LaterCopyNeedsNone(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		first := w.bury("X", message("m1", `{"a":1}`))
-		later := w.bury("Y", message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		first := w.deadLetter("X", message("m1", `{"a":1}`))
+		later := w.deadLetter("Y", message("m1", `{"a":1}`))
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), later)[0].Result)
 		require.Equal(t, deadletter.Duplicate, w.act(command(deadletter.Reprocess), first)[0].Result)
 	})
 }
 
 func TestReprocess_StoredLaterVersionNeedsNone(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.bury("X", message("m1", `{"a":1}`))
-		later := w.bury("X", message("m1", `{"a":2}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.deadLetter("X", message("m1", `{"a":1}`))
+		later := w.deadLetter("X", message("m1", `{"a":2}`))
 		w.apply("m1", `{"a":2}`)
 		require.Equal(t, deadletter.Duplicate, w.act(command(deadletter.Reprocess), later)[0].Result)
 	})
 }
 
 func TestDiscard_RequiresFileArchive(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n, again := w.bury("X", message("m1", `{"a":1}`)), w.bury("X", message("m2", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n, again := w.deadLetter("X", message("m1", `{"a":1}`)), w.deadLetter("X", message("m2", `{"a":1}`))
 		var kept []int64
 		fault := errTest
 		o := command(deadletter.Discard)
@@ -135,11 +143,13 @@ func TestDiscard_RequiresFileArchive(t *testing.T) {
 		}
 		require.Equal(t, deadletter.Refused, w.act(o, n)[0].Result)
 		require.Empty(t, kept, "a refused action archives nothing")
+
 		o.Choice.Acknowledged = true
 		require.Equal(t, deadletter.Broken, w.act(o, n)[0].Result)
 		require.Equal(t, 2, w.count(dead).Total())
 		fault = nil
 		require.Equal(t, deadletter.Discarded, w.act(o, n)[0].Result)
+
 		o.Action = deadletter.Reprocess
 		require.Equal(t, deadletter.Applied, w.act(o, again)[0].Result)
 		require.Equal(t, []int64{n, n}, kept)
@@ -147,12 +157,15 @@ func TestDiscard_RequiresFileArchive(t *testing.T) {
 }
 
 func TestForwarded_ActsInPlace(t *testing.T) {
-	inBubble(t, setup{settings: func(s *deadletter.Settings) { s.Forwarded = true }}, func(t *testing.T, w *world) {
+	inBubble(t, setup{settings: func(s *deadletter.Settings) { s.Forwarded = true }}, func(t *testing.T, w *fixture) {
 		w.send(1)
 		n, err := w.Send("orders", servicebus.Message{
-			Properties: &servicebus.Properties{MessageID: "f-1"}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte(`{"a":1}`)},
+			Properties:            &servicebus.Properties{MessageID: "f-1"},
+			BodyKind:              servicebus.BodyData,
+			Data:                  [][]byte{[]byte(`{"a":1}`)},
 			ApplicationProperties: servicebus.Map{{Key: "DeadLetterReason", Value: "TooLarge"}},
 		})
+
 		require.NoError(t, err)
 		w.send(1)
 		hint := deadletter.NewReviewer(w.broker(), w.pipeline, w.journal, deadletter.Settings{Queue: "orders"})
@@ -166,29 +179,32 @@ func TestForwarded_ActsInPlace(t *testing.T) {
 		require.Equal(t, n, items[0].DeadLetter.Sequence)
 		require.Equal(t, "TooLarge", items[0].DeadLetter.Reason())
 		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Resubmit), n)[0].Result)
-		require.Equal(t, deadletter.Absent, w.act(command(deadletter.Reprocess), n-1)[0].Result, "an ordinary message is not a dead letter")
+		require.Equal(t, deadletter.Absent, w.act(command(deadletter.Reprocess), n-1)[0].Result,
+			"an ordinary message is not a dead letter")
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result)
 		require.Equal(t, 2, w.count("orders").Active)
 	})
 }
 
 func TestPlan_LeavesOutDocumentConflict(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.bury(reason.DocumentConflict, message("m1", `{"a":1}`))
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.deadLetter(reason.DocumentConflict, message("m1", `{"a":1}`))
 		_, steps, summary := w.plan(deadletter.Planning{})
 		require.Empty(t, steps)
 		require.Equal(t, 1, summary.Seen)
 	})
 }
 
-// nameless omits the sequence numbers of the first messages that it locks.
-type nameless struct {
+// noSequenceBroker omits the sequence numbers of the first messages that it locks.
+type noSequenceBroker struct {
 	deadletter.Broker
 	hide int
 }
 
-func (b *nameless) Lock(ctx context.Context, most int, wait time.Duration) ([]deadletter.LockedMessage, error) {
-	locked, err := b.Broker.Lock(ctx, most, wait)
+func (b *noSequenceBroker) Lock(
+	ctx context.Context, limit int, wait time.Duration,
+) ([]deadletter.LockedMessage, error) {
+	locked, err := b.Broker.Lock(ctx, limit, wait)
 	for i := range locked {
 		if b.hide > 0 {
 			b.hide--
@@ -199,23 +215,24 @@ func (b *nameless) Lock(ctx context.Context, most int, wait time.Duration) ([]de
 }
 
 func TestLocks_ReleaseUnnumberedMessages(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.bury("X", message("a", `{}`))
-		w.bury("X", message("b", `{}`))
-		n := w.bury("X", message("c", `{"a":1}`))
-		w.review = deadletter.NewReviewer(&nameless{Broker: w.broker(), hide: 2}, w.pipeline, w.journal, w.settings)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.deadLetter("X", message("a", `{}`))
+		w.deadLetter("X", message("b", `{}`))
+		n := w.deadLetter("X", message("c", `{"a":1}`))
+		w.review = deadletter.NewReviewer(&noSequenceBroker{Broker: w.broker(), hide: 2}, w.pipeline, w.journal,
+			w.settings)
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result)
 		require.Equal(t, servicebus.Counts{Active: 2, Bytes: w.count(dead).Bytes}, w.count(dead))
 	})
 }
 
-// unread is a journal whose reads fail until a given time.
-type unread struct {
+// unreadableJournal is a journal whose reads fail until a given time.
+type unreadableJournal struct {
 	deadletter.Journal
 	until time.Time
 }
 
-func (u unread) Entries(ctx context.Context, q deadletter.Query) iter.Seq2[deadletter.Entry, error] {
+func (u unreadableJournal) Entries(ctx context.Context, q deadletter.Query) iter.Seq2[deadletter.Entry, error] {
 	if time.Now().Before(u.until) {
 		return func(yield func(deadletter.Entry, error) bool) {
 			yield(deadletter.Entry{}, &worker.UnavailableError{Cause: errors.New("503")})
@@ -225,13 +242,15 @@ func (u unread) Entries(ctx context.Context, q deadletter.Query) iter.Seq2[deadl
 }
 
 func TestResubmit_WaitsForJournal(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		n := w.bury("X", message("m1", `{"a":1}`))
-		w.review = deadletter.NewReviewer(w.broker(), w.pipeline, unread{w.journal, time.Now().Add(40 * time.Second)}, w.settings)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
+		w.review = deadletter.NewReviewer(w.broker(), w.pipeline,
+			unreadableJournal{w.journal, time.Now().Add(40 * time.Second)}, w.settings)
 		c := command(deadletter.Resubmit)
 		c.Patience = 10 * time.Second
 		_, err := w.review.Act(t.Context(), c, n)
 		require.ErrorContains(t, err, "read the journal")
+
 		w.patience = 5 * time.Minute
 		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), n)[0].Result)
 	})

@@ -21,28 +21,45 @@ func TestDecode_ShortForms(t *testing.T) {
 		name, line string
 		check      func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage)
 	}{
-		{"text is one data section", `{"message_id":"a","body":"{\"x\":1}"}`, func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
-			require.Equal(t, [][]byte{[]byte(`{"x":1}`)}, m.Body.Data)
-			require.Equal(t, "a", m.Properties.MessageID)
-		}},
-		{"an object keeps the bytes of the line", `{"body":{"b": 1.0, "a":2}}`, func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
-			require.Equal(t, `{"b": 1.0, "a":2}`, string(m.Body.Data[0]))
-			require.Nil(t, m.Properties.MessageID)
-		}},
-		{"a typed id", `{"message_id_amqp":{"ulong":42}}`, func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
+		{
+			"text is one data section", `{"message_id":"a","body":"{\"x\":1}"}`,
+			func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
+				require.Equal(t, [][]byte{[]byte(`{"x":1}`)}, m.Body.Data)
+				require.Equal(t, "a", m.Properties.MessageID)
+			},
+		},
+		{
+			"object keeps the bytes of the line", `{"body":{"b": 1.0, "a":2}}`,
+			func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
+				require.Equal(t, `{"b": 1.0, "a":2}`, string(m.Body.Data[0]))
+				require.Nil(t, m.Properties.MessageID)
+			},
+		},
+		{"typed id", `{"message_id_amqp":{"ulong":42}}`, func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
 			require.Equal(t, uint64(42), m.Properties.MessageID)
 		}},
-		{"a binary id", `{"message_id_amqp":{"binary_hex":"00ff10"}}`, func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
-			require.Equal(t, []byte{0, 255, 16}, m.Properties.MessageID)
-		}},
-		{"sections, a lifetime and typed properties", `{"data_sections":["ab","cd"],"ttl":"PT2M","application_properties":{"a":1,"b":{"int":1},"c":null,"d":{"null":null}}}`, func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
-			require.Equal(t, [][]byte{[]byte("ab"), []byte("cd")}, m.Body.Data)
-			require.Equal(t, 2*time.Minute, m.Header.TTL)
-			require.Equal(t, map[string]any{"a": int64(1), "b": int32(1), "c": nil, "d": nil}, m.ApplicationProperties)
-		}},
-		{"a sequence", `{"amqp_sequence":[["orderId",1,40.0,null,true]]}`, func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
-			require.Equal(t, [][]any{{"orderId", int64(1), 40.0, nil, true}}, m.Body.Sequence)
-		}},
+		{
+			"binary id", `{"message_id_amqp":{"binary_hex":"00ff10"}}`,
+			func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
+				require.Equal(t, []byte{0, 255, 16}, m.Properties.MessageID)
+			},
+		},
+		{
+			"sections, a lifetime and typed properties", `{"data_sections":["ab","cd"],"ttl":"PT2M",` +
+				`"application_properties":{"a":1,"b":{"int":1},"c":null,"d":{"null":null}}}`,
+			func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
+				require.Equal(t, [][]byte{[]byte("ab"), []byte("cd")}, m.Body.Data)
+				require.Equal(t, 2*time.Minute, m.Header.TTL)
+				require.Equal(t, map[string]any{"a": int64(1), "b": int32(1), "c": nil, "d": nil},
+					m.ApplicationProperties)
+			},
+		},
+		{
+			"sequence", `{"amqp_sequence":[["orderId",1,40.0,null,true]]}`,
+			func(t *testing.T, m *azservicebus.AMQPAnnotatedMessage) {
+				require.Equal(t, [][]any{{"orderId", int64(1), 40.0, nil, true}}, m.Body.Sequence)
+			},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -87,34 +104,90 @@ func TestMembers_AreDocumented(t *testing.T) {
 func TestDecode_ErrorMessages(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, line, want string }{
-		{"a number for an id", `{"message_id":17}`, `message_id: must be a string, not a number; for an id that is not a string, use message_id_amqp, such as {"ulong":42}`},
-		{"text for a priority", `{"priority":"high"}`, `priority: must be an integer from 0 to 255, not a string`},
-		{"a priority that is too high", `{"priority":256}`, `priority: must be an integer from 0 to 255, not a number`},
-		{"text for a flag", `{"durable":"yes"}`, `durable: must be true or false, not a string`},
-		{"an array for properties", `{"application_properties":[1]}`, `application_properties: must be an object, not an array`},
-		{"another case", `{"Message_ID":"1"}`, `unknown member "Message_ID". The members are ` + strings.Join(messagejson.Members(), ", ")},
-		{"a line cut short", `{"message_id":"1"`, `not a message line: unexpected end of JSON; check for a missing quote or brace`},
-		{"no JSON", `{message_id:1}`, `not a message line: invalid JSON at byte 2 of the message`},
+		{
+			"numeric ID", `{"message_id":17}`, `message_id: must be a string, not a number; for an id that is not ` +
+				`a string, use message_id_amqp, such as {"ulong":42}`,
+		},
+		{"string priority", `{"priority":"high"}`, `priority: must be an integer from 0 to 255, not a string`},
+		{"priority that is too high", `{"priority":256}`, `priority: must be an integer from 0 to 255, not a number`},
+		{"string flag", `{"durable":"yes"}`, `durable: must be true or false, not a string`},
+		{
+			"array for properties", `{"application_properties":[1]}`,
+			`application_properties: must be an object, not an array`,
+		},
+		{
+			"another case", `{"Message_ID":"1"}`,
+			`unknown member "Message_ID". The members are ` + strings.Join(messagejson.Members(), ", "),
+		},
+		{
+			"truncated line", `{"message_id":"1"`,
+			`not a message line: unexpected end of JSON; check for a missing quote or brace`,
+		},
+		{"invalid JSON", `{message_id:1}`, `not a message line: invalid JSON at byte 2 of the message`},
 		{"text", `"hello"`, `not a message line: expected an object, found a string`},
 		{"null", `null`, `not a message line: expected an object, found null`},
-		{"no base64", `{"body_b64":"%"}`, `body_b64: "%" is not base64`},
-		{"no hexadecimal", `{"message_id_amqp":{"binary_hex":"xy"}}`, `message_id_amqp: "xy" is not hexadecimal, two digits for each byte`},
-		{"a typed id without its type", `{"message_id_amqp":42}`, `message_id_amqp: must be an object with one name: ulong, uuid, binary_hex or string`},
-		{"no time", `{"creation_time":"today"}`, `creation_time: "today" is not a time such as 2026-11-30T08:15:00Z`},
-		{"no time for the queue", `{"scheduled_enqueue_time":"tomorrow"}`, `scheduled_enqueue_time: "tomorrow" is not a time such as 2026-11-30T08:15:00Z`},
-		{"no duration", `{"ttl":"soon"}`, `ttl: "soon" is not a duration such as 90s, PT1M30S or P1D`},
-		{"a time to live that would arrive as 10 days", `{"ttl":"P60D"}`, `ttl: a time to live of 1440h0m0s, which cannot be sent: use one from 1ms to 1193h2m47.295s (49 days), or none`},
-		{"a negative time to live", `{"ttl":"-1s"}`, `ttl: a time to live of -1s, which cannot be sent: use one from 1ms to 1193h2m47.295s (49 days), or none`},
-		{"an integer that would be rounded", `{"application_properties":{"p":9223372036854775809}}`, `application_properties: "p": 9223372036854775809 is outside the integer range -9223372036854775808 to 9223372036854775807: give it a type, such as {"ulong":1} or {"double":1}`},
-		{"no map", `{"footer":1}`, `footer: want a map such as {"map":[[{"symbol":"x"},1]]}`},
-		{"an int that is too large", `{"application_properties":{"p":{"int":2147483648}}}`, `application_properties: "p": int: "2147483648" is not an integer from -2147483648 to 2147483647`},
-		{"a negative ulong", `{"message_id_amqp":{"ulong":-1}}`, `message_id_amqp: ulong: "-1" is not an integer from 0 to 18446744073709551615`},
-		{"a member twice", `{"message_id":"1","body":"x","message_id":"2"}`, `message_id is given twice`},
-		{"a property twice", `{"application_properties":{"a":1,"\u0061":2}}`, `application_properties: an object has a duplicate name`},
-		{"half a surrogate pair", `{"message_id":"\ud800"}`, `message_id: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`},
-		{"half a surrogate pair in a text for a body", `{"body":"\ud800"}`, `body: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`},
-		{"bytes that are no text", "{\"subject\":\"\xff\"}", `subject: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`},
-		{"a double that is too large", `{"application_properties":{"p":1e999}}`, `application_properties: "p": 1e999 is outside the range of a double`},
+		{"invalid base64", `{"body_b64":"%"}`, `body_b64: "%" is not base64`},
+		{
+			"invalid hexadecimal", `{"message_id_amqp":{"binary_hex":"xy"}}`,
+			`message_id_amqp: "xy" is not hexadecimal, two digits for each byte`,
+		},
+		{
+			"typed id without its type", `{"message_id_amqp":42}`,
+			`message_id_amqp: must be an object with one name: ulong, uuid, binary_hex or string`,
+		},
+		{
+			"invalid time", `{"creation_time":"today"}`,
+			`creation_time: "today" is not a time such as 2026-11-30T08:15:00Z`,
+		},
+		{
+			"invalid scheduled time", `{"scheduled_enqueue_time":"tomorrow"}`,
+			`scheduled_enqueue_time: "tomorrow" is not a time such as 2026-11-30T08:15:00Z`,
+		},
+		{"invalid duration", `{"ttl":"soon"}`, `ttl: "soon" is not a duration such as 90s, PT1M30S or P1D`},
+		{
+			"TTL that would wrap around", `{"ttl":"P60D"}`,
+			`ttl: a time to live of 1440h0m0s, which cannot be sent: use one from 1ms to 1193h2m47.295s (49 ` +
+				`days), or none`,
+		},
+		{
+			"negative time to live", `{"ttl":"-1s"}`, `ttl: a time to live of -1s, which cannot be sent: use one ` +
+				`from 1ms to 1193h2m47.295s (49 days), or none`,
+		},
+		{
+			"integer that would be rounded", `{"application_properties":{"p":9223372036854775809}}`,
+			`application_properties: "p": 9223372036854775809 is outside the integer range -9223372036854775808 ` +
+				`to 9223372036854775807: give it a type, such as {"ulong":1} or {"double":1}`,
+		},
+		{"invalid map", `{"footer":1}`, `footer: want a map such as {"map":[[{"symbol":"x"},1]]}`},
+		{
+			"int that is too large", `{"application_properties":{"p":{"int":2147483648}}}`,
+			`application_properties: "p": int: "2147483648" is not an integer from -2147483648 to 2147483647`,
+		},
+		{
+			"negative ulong", `{"message_id_amqp":{"ulong":-1}}`,
+			`message_id_amqp: ulong: "-1" is not an integer from 0 to 18446744073709551615`,
+		},
+		{"duplicate member", `{"message_id":"1","body":"x","message_id":"2"}`, `message_id is given twice`},
+		{
+			"duplicate property", `{"application_properties":{"a":1,"\u0061":2}}`,
+			`application_properties: an object has a duplicate name`,
+		},
+		{
+			"unpaired surrogate", `{"message_id":"\ud800"}`,
+			`message_id: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`,
+		},
+		{
+			"unpaired surrogate in body", `{"body":"\ud800"}`,
+			`body: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`,
+		},
+		{
+			"invalid UTF-8", "{\"subject\":\"\xff\"}",
+			`subject: a string has invalid UTF-8 or an unpaired surrogate; use a base64 form`,
+		},
+		{
+			"double that is too large", `{"application_properties":{"p":1e999}}`,
+			`application_properties: "p": 1e999 is outside the range of a double`,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -140,16 +213,41 @@ func TestEncode_RoundTripsEveryType(t *testing.T) {
 	m := &azservicebus.AMQPAnnotatedMessage{
 		Header: &azservicebus.AMQPAnnotatedMessageHeader{Durable: true, Priority: 7, TTL: 90 * time.Second},
 		Properties: &azservicebus.AMQPAnnotatedMessageProperties{
-			MessageID: amqp.UUID{1, 2, 3}, CorrelationID: uint64(7), Subject: text(""), ContentType: text("application/json"),
-			GroupID: text("s1"), ReplyTo: text("r"), To: text("<t>"), UserID: []byte{0, 1}, CreationTime: &at,
+			MessageID:     amqp.UUID{1, 2, 3},
+			CorrelationID: uint64(7),
+			Subject:       text(""),
+			ContentType:   text("application/json"),
+			GroupID:       text("s1"),
+			ReplyTo:       text("r"),
+			To:            text("<t>"),
+			UserID:        []byte{0, 1},
+			CreationTime:  &at,
 		},
 		ApplicationProperties: map[string]any{
-			"int8": int8(-1), "int16": int16(2), "int32": int32(3), "int64": int64(math.MinInt64), "uint8": uint8(1), "uint16": uint16(2),
-			"uint32": uint32(3), "uint64": uint64(math.MaxUint64), "float32": float32(1.5), "whole": float64(2), "inf": math.Inf(1),
-			"bool": true, "null": nil, "text": "a\u0000\u2028<&>", "bad": "a\xff", "uuid": amqp.UUID{9}, "time": at, "bin": []byte{1}, "sym": amqp.Symbol("s"),
+			"int8":    int8(-1),
+			"int16":   int16(2),
+			"int32":   int32(3),
+			"int64":   int64(math.MinInt64),
+			"uint8":   uint8(1),
+			"uint16":  uint16(2),
+			"uint32":  uint32(3),
+			"uint64":  uint64(math.MaxUint64),
+			"float32": float32(1.5),
+			"whole":   float64(2),
+			"inf":     math.Inf(1),
+			"bool":    true,
+			"null":    nil,
+			"text":    "a\u0000\u2028<&>",
+			"bad":     "a\xff",
+			"uuid":    amqp.UUID{9},
+			"time":    at,
+			"bin":     []byte{1},
+			"sym":     amqp.Symbol("s"),
 		},
 		MessageAnnotations: map[any]any{amqp.Symbol("x-opt-y"): int32(5)},
-		Body:               azservicebus.AMQPAnnotatedMessageBody{Value: map[any]any{"a": []any{int32(1), nil}, int64(2): "b"}},
+		Body: azservicebus.AMQPAnnotatedMessageBody{
+			Value: map[any]any{"a": []any{int32(1), nil}, int64(2): "b"},
+		},
 	}
 
 	line, err := messagejson.Encode(m)
@@ -157,13 +255,16 @@ func TestEncode_RoundTripsEveryType(t *testing.T) {
 	got, err := messagejson.Decode(line)
 	require.NoError(t, err, string(line))
 	require.Equal(t, m, got)
+
 	again, err := messagejson.Encode(got)
 	require.NoError(t, err)
 	require.Equal(t, string(line), string(again))
 }
 
-func FuzzDecodeNeverPanicsAndEncodesStably(f *testing.F) {
-	f.Add([]byte(`{"message_id":"a","body":{"a":1},"application_properties":{"a":{"uuid":"3f2504e0-4f89-41d3-9a0c-0305e82c3301"}}}`))
+func FuzzDecode_RoundTrips(f *testing.F) {
+	f.Add([]byte(
+		`{"message_id":"a","body":{"a":1},` +
+			`"application_properties":{"a":{"uuid":"3f2504e0-4f89-41d3-9a0c-0305e82c3301"}}}`))
 	f.Add([]byte(`{"amqp_value":{"map":[["k",{"float":"NaN"}]]},"ttl":"P1DT2H"}`))
 	f.Fuzz(func(t *testing.T, line []byte) {
 		m, err := messagejson.Decode(line)

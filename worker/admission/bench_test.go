@@ -13,8 +13,7 @@ import (
 	"github.com/orderworker/orderworker/worker/admission"
 )
 
-// orderBody returns an order of about size bytes, with its members in the order in which programs
-// write them.
+// orderBody returns an order of about size bytes, with members in a typical, unsorted order.
 func orderBody(t testing.TB, size int) []byte {
 	t.Helper()
 	type line struct {
@@ -39,8 +38,15 @@ func orderBody(t testing.TB, size int) []byte {
 		n := len(order.Lines)
 		for range max(1, (size-len(text))/200) {
 			n++
-			order.Lines = append(order.Lines, line{SKU: fmt.Sprintf("SKU-%06d", n), Name: "Widget, 10 cm, \"blue\"", Quantity: n%7 + 1, Price: 19.99 + float64(n), Gift: n%3 == 0})
+			order.Lines = append(order.Lines, line{
+				SKU:      fmt.Sprintf("SKU-%06d", n),
+				Name:     "Widget, 10 cm, \"blue\"",
+				Quantity: n%7 + 1,
+				Price:    19.99 + float64(n),
+				Gift:     n%3 == 0,
+			})
 		}
+
 		var err error
 		text, err = json.Marshal(order)
 		require.NoError(t, err)
@@ -49,8 +55,8 @@ func orderBody(t testing.TB, size int) []byte {
 	return text
 }
 
-// BenchmarkAdmit measures admission with its fingerprint, and in the same run what it is compared
-// with: SHA-256 over the same bytes and encoding/json decoding into any.
+// BenchmarkAdmit measures admission against a baseline in the same run: SHA-256 of the same bytes,
+// and encoding/json decoding into any.
 func BenchmarkAdmit(b *testing.B) {
 	a, err := admission.New(admission.Config{})
 	require.NoError(b, err)

@@ -18,7 +18,7 @@ func scenarios(t testing.TB) []scenario.Scenario {
 	return scenario.Read(t, "testdata/cases.jsonl")
 }
 
-// received makes of a raw message what the SDK's receiver makes of it.
+// received converts a raw message as the SDK's receiver does.
 func received(raw *azservicebus.AMQPAnnotatedMessage) *azservicebus.ReceivedMessage {
 	m := &azservicebus.ReceivedMessage{RawAMQPMessage: raw, ApplicationProperties: raw.ApplicationProperties}
 	if len(raw.Body.Data) == 1 {
@@ -29,7 +29,9 @@ func received(raw *azservicebus.AMQPAnnotatedMessage) *azservicebus.ReceivedMess
 		if id, ok := p.CorrelationID.(string); ok {
 			m.CorrelationID = &id
 		}
-		m.ContentType, m.Subject, m.SessionID = p.ContentType, p.Subject, p.GroupID
+		m.ContentType = p.ContentType
+		m.Subject = p.Subject
+		m.SessionID = p.GroupID
 		if raw.Header != nil {
 			m.DeliveryCount = raw.Header.DeliveryCount + 1
 		}
@@ -38,8 +40,7 @@ func received(raw *azservicebus.AMQPAnnotatedMessage) *azservicebus.ReceivedMess
 	return m
 }
 
-// TestAdmit_Cases plays each scenario against the smallest possible store: what was
-// admitted first under an id is stored, with its fingerprint.
+// Runs each scenario against a minimal store that keeps the first message for each ID.
 func TestAdmit_Cases(t *testing.T) {
 	for _, s := range scenarios(t) {
 		t.Run(s.Name, func(t *testing.T) {
@@ -56,6 +57,7 @@ func TestAdmit_Cases(t *testing.T) {
 				}
 				if refusal != nil {
 					require.Contains(t, refusal.Detail, d.Detail, "message %d", i+1)
+
 					requireReadable(t, refusal, m)
 				}
 			}
@@ -63,10 +65,13 @@ func TestAdmit_Cases(t *testing.T) {
 	}
 }
 
-func judge(t *testing.T, a *admission.Admitter, stored map[string]admission.Message, msg admission.Message, refusal *reason.Refusal) string {
+func judge(
+	t *testing.T, a *admission.Admitter, stored map[string]admission.Message,
+	msg admission.Message, refusal *reason.Refusal,
+) string {
 	t.Helper()
 	if refusal != nil {
-		require.Zero(t, msg, "a refused message is nothing")
+		require.Zero(t, msg, "a rejected message must be zero")
 		return refusal.Reason
 	}
 
@@ -76,10 +81,10 @@ func judge(t *testing.T, a *admission.Admitter, stored map[string]admission.Mess
 		return scenario.Stored
 	}
 
-	require.Equal(t, earlier.Key, msg.Key, "two keys met")
+	require.Equal(t, earlier.Key, msg.Key, "key collision")
 	again, err := a.Rehash(msg, earlier.Fingerprint.Parameters)
 	require.NoError(t, err)
-	require.Equal(t, msg.Fingerprint, again, "one parameters, one hash")
+	require.Equal(t, msg.Fingerprint, again, "equal parameters must give equal hashes")
 	differences := fingerprint.Compare(earlier.Body, msg.Body, earlier.Fingerprint.Parameters, 10)
 	if again.Equal(earlier.Fingerprint) {
 		require.Empty(t, differences)
@@ -90,12 +95,12 @@ func judge(t *testing.T, a *admission.Admitter, stored map[string]admission.Mess
 	return scenario.Conflict
 }
 
-// requireReadable holds a refusal to what a person needs, and to what must not leak.
+// requireReadable asserts that a refusal is informative and leaks no content.
 func requireReadable(t *testing.T, r *reason.Refusal, m *azservicebus.ReceivedMessage) {
 	t.Helper()
 	require.NotEmpty(t, r.Reason)
-	require.Greater(t, len(r.Detail), 40, "a sentence: %q", r.Detail)
-	require.Less(t, len(r.Detail), 700, "two sentences: %q", r.Detail)
+	require.Greater(t, len(r.Detail), 40, "too short: %q", r.Detail)
+	require.Less(t, len(r.Detail), 700, "too long: %q", r.Detail)
 	require.True(t, strings.HasSuffix(r.Detail, "."), "%q", r.Detail)
 	if len(m.Body) > 12 {
 		require.NotContains(t, r.Detail, string(m.Body[:12]))

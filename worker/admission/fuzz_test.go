@@ -14,9 +14,9 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// FuzzAdmit sends messages of every shape to every kind of configuration. Nothing may panic, a
-// refusal has a known reason and a short detail, and what is admitted keeps every promise that
-// stores and handlers rely on.
+// FuzzAdmit combines message shapes and configurations. Admit must not panic, a refusal must have a
+// known reason and a short detail, and an admitted message must meet the invariants that stores and
+// handlers rely on.
 func FuzzAdmit(f *testing.F) {
 	for _, s := range scenarios(f) {
 		for _, d := range s.Messages {
@@ -29,11 +29,13 @@ func FuzzAdmit(f *testing.F) {
 	}
 
 	f.Add("", []byte(`{"id":1}`), uint8(5), "application/json", "ce-source", "/s", uint16(3))
-	f.Fuzz(func(t *testing.T, id string, content []byte, shape uint8, contentType, name, property string, switches uint16) {
+	f.Fuzz(func(
+		t *testing.T, id string, content []byte, shape uint8, contentType, name, property string, switches uint16,
+	) {
 		cfg := fuzzConfig(switches)
 		a, err := admission.New(cfg)
 		if err != nil {
-			return // a combination that a configuration may not have
+			return // invalid configuration
 		}
 
 		m := fuzzMessage(id, content, shape, contentType, name, property)
@@ -66,11 +68,14 @@ func FuzzAdmit(f *testing.F) {
 	})
 }
 
-// admissionReasons are the words that admission may give.
+// admissionReasons are the reason codes that admission may return.
 var admissionReasons = []string{
-	reason.MissingMessageID, reason.UnsupportedMessageIDType, reason.KeyTooLong, reason.InvalidKey, reason.EmptyBody, reason.UnsupportedBody,
-	reason.DataContractBody, reason.UnsupportedEncoding, reason.InvalidCompression, reason.InvalidUTF8, reason.NotJSON, reason.DuplicateName,
-	reason.BodyNotObject, reason.TooDeep, reason.TooLarge, reason.NumberOutOfRange, reason.MissingSelection, reason.InvalidEnvelope,
+	reason.MissingMessageID, reason.UnsupportedMessageIDType, reason.KeyTooLong, reason.InvalidKey, reason.EmptyBody,
+	reason.UnsupportedBody,
+	reason.DataContractBody, reason.UnsupportedEncoding, reason.InvalidCompression, reason.InvalidUTF8, reason.NotJSON,
+	reason.DuplicateName,
+	reason.BodyNotObject, reason.TooDeep, reason.TooLarge, reason.NumberOutOfRange, reason.MissingSelection,
+	reason.InvalidEnvelope,
 }
 
 func contentType(m *azservicebus.ReceivedMessage) string {
@@ -106,7 +111,9 @@ func fuzzConfig(switches uint16) admission.Config {
 	return cfg
 }
 
-func fuzzMessage(id string, content []byte, shape uint8, contentType, name, property string) *azservicebus.ReceivedMessage {
+func fuzzMessage(
+	id string, content []byte, shape uint8, contentType, name, property string,
+) *azservicebus.ReceivedMessage {
 	m := &azservicebus.ReceivedMessage{MessageID: id, Body: content, ContentType: &contentType}
 	m.ApplicationProperties = map[string]any{name: property}
 	raw := &azservicebus.AMQPAnnotatedMessage{Properties: &azservicebus.AMQPAnnotatedMessageProperties{MessageID: id}}
@@ -123,17 +130,21 @@ func fuzzMessage(id string, content []byte, shape uint8, contentType, name, prop
 	case 4:
 		raw.Body.Value = content
 	case 5:
-		raw.Body.Data, raw.Properties.MessageID = [][]byte{content}, uint64(half)
+		raw.Body.Data = [][]byte{content}
+		raw.Properties.MessageID = uint64(half)
 	case 6:
-		raw.Body.Data, raw.Properties.MessageID = [][]byte{content}, content
+		raw.Body.Data = [][]byte{content}
+		raw.Properties.MessageID = content
 	case 7:
-		raw.Body.Data, raw.Properties.MessageID = [][]byte{content}, amqp.UUID{byte(half)}
+		raw.Body.Data = [][]byte{content}
+		raw.Properties.MessageID = amqp.UUID{byte(half)}
 	case 8:
 		raw.Body.Sequence = [][]any{{string(content)}}
 	case 9:
 		raw.Body.Value = map[string]any{id: content}
 	case 10:
-		raw.Body.Data, raw.Properties.ContentEncoding = [][]byte{content}, &property
+		raw.Body.Data = [][]byte{content}
+		raw.Properties.ContentEncoding = &property
 		m.ApplicationProperties = map[string]any{name: content, "x": nil}
 	case 11:
 		raw.Properties = nil

@@ -10,10 +10,10 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// TestCloudEvent_HintsAtKeySetting takes what Dapr's pub/sub component sends,
-// and an event in binary mode.
+// Covers the format of Dapr's pub/sub component and binary mode.
 func TestCloudEvent_HintsAtKeySetting(t *testing.T) {
-	dapr := `{"data":{"orderId":1},"datacontenttype":"application/json","id":"5929aaac","pubsubname":"orders","source":"checkout",` +
+	dapr := `{"data":{"orderId":1},"datacontenttype":"application/json","id":"5929aaac","pubsubname":"orders",` +
+		`"source":"checkout",` +
 		`"specversion":"1.0","topic":"orders","type":"com.dapr.event.sent"}`
 	binary := simple("", `{"orderId":1}`)
 	binary.ApplicationProperties = map[string]any{"cloudEvents:id": "e1", "cloudEvents:source": "/s"}
@@ -21,10 +21,10 @@ func TestCloudEvent_HintsAtKeySetting(t *testing.T) {
 		message *azservicebus.ReceivedMessage
 		hint    bool
 	}{
-		"an event of Dapr":        {simple("", dapr), true},
-		"an event in binary mode": {binary, true},
-		"an order":                {simple("", `{"orderId":1}`), false},
-		"a text":                  {simple("", "specversion"), false},
+		"Dapr event":           {simple("", dapr), true},
+		"event in binary mode": {binary, true},
+		"order":                {simple("", `{"orderId":1}`), false},
+		"plain text":           {simple("", "specversion"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, refusal := newAdmitter(t, admission.Config{}).Admit(tt.message)
@@ -34,8 +34,9 @@ func TestCloudEvent_HintsAtKeySetting(t *testing.T) {
 				return
 			}
 			require.Contains(t, refusal.Detail, "WORKER_KEY=cloudevents")
+
 			_, refusal = newAdmitter(t, admission.Config{KeySource: admission.FromCloudEvents()}).Admit(tt.message)
-			require.Nil(t, refusal, "the setting that is named admits it")
+			require.Nil(t, refusal, "the suggested setting admits it")
 		})
 	}
 }

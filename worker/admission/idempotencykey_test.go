@@ -12,8 +12,7 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// TestIdempotencyKey_IsStable pins the keys: another key for a message that was processed half
-// makes another system do its part twice.
+// If these keys changed, a partly processed message would repeat its external call.
 func TestIdempotencyKey_IsStable(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -21,19 +20,28 @@ func TestIdempotencyKey_IsStable(t *testing.T) {
 		use  string
 		want string
 	}{
-		{"an ordinary id", identity.Text("1042"), "charge", "1042~part.charge"},
+		{"ordinary id", identity.Text("1042"), "charge", "1042~part.charge"},
 		{"another use of the same message", identity.Text("1042"), "refund.1", "1042~part.refund~2E1"},
 		{"no name", identity.Text("1042"), "", "1042~part."},
-		{"a name that a header would have to escape", identity.Text("1042"), "a \"b\"\\\r\n", "1042~part.a~20~22b~22~5C~0D~0A"},
-		{"an id with a slash and a blank", identity.Text("PO/17 a"), "charge", "PO~2F17~20a~part.charge"},
-		{"an id in another script", identity.Text("é"), "charge", "~C3~A9~part.charge"},
-		{"an id that looks like a key", identity.Text("1042~part.charge"), "charge", "1042~7Epart.charge~part.charge"},
-		{"a consumer", identity.Key{Consumer: "billing", Kind: identity.String, Value: "1042"}, "charge", "~for.billing.1042~part.charge"},
-		{"a typed id", identity.Key{Kind: identity.Ulong, Value: "42"}, "charge", "~ulong.42~part.charge"},
-		{"a CloudEvent", identity.Key{Kind: identity.CloudEvent, Source: "/shop", Value: "e1"}, "charge", "~event.~2Fshop.e1~part.charge"},
-		{"a long id", identity.Text(strings.Repeat("/", 128)), "charge",
+		{
+			"name that a header would have to escape", identity.Text("1042"), "a \"b\"\\\r\n",
+			"1042~part.a~20~22b~22~5C~0D~0A",
+		},
+		{"ID with slash and space", identity.Text("PO/17 a"), "charge", "PO~2F17~20a~part.charge"},
+		{"id in another script", identity.Text("é"), "charge", "~C3~A9~part.charge"},
+		{"id that looks like a key", identity.Text("1042~part.charge"), "charge", "1042~7Epart.charge~part.charge"},
+		{
+			"consumer", identity.Key{Consumer: "billing", Kind: identity.String, Value: "1042"}, "charge",
+			"~for.billing.1042~part.charge",
+		},
+		{"typed id", identity.Key{Kind: identity.Ulong, Value: "42"}, "charge", "~ulong.42~part.charge"},
+		{
+			"CloudEvent", identity.Key{Kind: identity.CloudEvent, Source: "/shop", Value: "e1"}, "charge",
+			"~event.~2Fshop.e1~part.charge",
+		},
+		{"long id", identity.Text(strings.Repeat("/", 128)), "charge",
 			"~sha256.978e07f266359afba0c9009af0b38a799ec7a97d56d903a9d1d01102bdac9700~part.charge"},
-		{"a long name", identity.Text("1042"), strings.Repeat("n", 300),
+		{"long name", identity.Text("1042"), strings.Repeat("n", 300),
 			"~part-sha256.28e12c419d687caa909b755e954670163336b2f2c4bf04b35d0fb66da1dd8be7"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -45,8 +53,11 @@ func TestIdempotencyKey_IsStable(t *testing.T) {
 func TestIdempotencyKey_DependsOnlyOnKeyAndName(t *testing.T) {
 	first := simple("m-1", `{"amount":40}`)
 	again := simple("m-1", `{"amount": 40.0}`)
-	again.DeliveryCount, again.LockToken, again.ApplicationProperties = 7, [16]byte{9}, map[string]any{"traceparent": "x"}
-	again.SequenceNumber, again.EnqueuedTime = new(int64(99)), new(time.Now())
+	again.DeliveryCount = 7
+	again.LockToken = [16]byte{9}
+	again.ApplicationProperties = map[string]any{"traceparent": "x"}
+	again.SequenceNumber = new(int64(99))
+	again.EnqueuedTime = new(time.Now())
 	of := func(c admission.Config, m *azservicebus.ReceivedMessage, name string) string {
 		admitted, refusal := newAdmitter(t, c).Admit(m)
 		require.Nil(t, refusal)
@@ -56,14 +67,15 @@ func TestIdempotencyKey_DependsOnlyOnKeyAndName(t *testing.T) {
 	partition, err := admission.ParsePartitionSource("body:/amount")
 	require.NoError(t, err)
 	want := of(admission.Config{}, first, "charge")
-	require.Equal(t, want, of(admission.Config{}, again, "charge"), "another delivery, and a dead letter that is reprocessed")
+	require.Equal(t, want, of(admission.Config{}, again, "charge"),
+		"another delivery, and a dead letter that is reprocessed")
 	require.Equal(t, want, of(admission.Config{Partition: partition, Form: "bytes"}, first, "charge"), "other settings")
 	require.NotEqual(t, want, of(admission.Config{Consumer: "billing"}, first, "charge"), "another consumer")
 	require.NotEqual(t, want, of(admission.Config{}, first, "Charge"))
 	require.NotEqual(t, want, of(admission.Config{}, simple("M-1", `{}`), "charge"))
 }
 
-func FuzzIdempotencyKeysAreDistinctAndFitAHeader(f *testing.F) {
+func FuzzIdempotencyKey_IsUniqueAndHeaderSafe(f *testing.F) {
 	f.Add("", "1042", "charge", "", "1042~part.charge", "")
 	f.Add("a", "b", "c", "a.b", "c", "")
 	f.Add("", strings.Repeat("/", 300), "n", "", strings.Repeat("/", 301), "n")

@@ -18,22 +18,51 @@ func TestPartition_IsDeterministic(t *testing.T) {
 		want, detail       string
 	}{
 		{name: "the key by default", body: `{}`, want: "m-1"},
-		{name: "a property", source: "property:orderId", body: `{}`, want: "913",
-			change: func(m *azservicebus.ReceivedMessage) { m.ApplicationProperties = map[string]any{"orderId": "913"} }},
-		{name: "a property that is missing", source: "property:orderId", body: `{}`, detail: "no application property of this name"},
-		{name: "a property in another case", source: "property:orderId", body: `{}`, detail: `It has "orderid"`,
-			change: func(m *azservicebus.ReceivedMessage) { m.ApplicationProperties = map[string]any{"orderid": "913"} }},
-		{name: "a property that is no text", source: "property:orderId", body: `{}`, detail: "not a string",
+		{
+			name:   "property",
+			source: "property:orderId",
+			body:   `{}`,
+			want:   "913",
+			change: func(m *azservicebus.ReceivedMessage) {
+				m.ApplicationProperties = map[string]any{"orderId": "913"}
+			},
+		},
+		{
+			name:   "property that is missing",
+			source: "property:orderId",
+			body:   `{}`,
+			detail: "no application property of this name",
+		},
+		{
+			name:   "property in another case",
+			source: "property:orderId",
+			body:   `{}`,
+			detail: `It has "orderid"`,
+			change: func(m *azservicebus.ReceivedMessage) {
+				m.ApplicationProperties = map[string]any{"orderid": "913"}
+			},
+		},
+		{name: "non-string property", source: "property:orderId", body: `{}`, detail: "not a string",
 			change: func(m *azservicebus.ReceivedMessage) {
 				m.ApplicationProperties = map[string]any{"orderId": int64(913)}
 			}},
-		{name: "a text in the body", source: "body:/order/id", body: `{"order":{"id":"913"}}`, want: "913"},
-		{name: "a number in the body is the partition of its digits", source: "body:/order/id", body: `{"order":{"id":913.0}}`, want: "913"},
-		{name: "a value of the body that is neither", source: "body:/order", body: `{"order":{}}`, detail: "neither a string nor an integer"},
-		{name: "a body without it", source: "body:/order/id", body: `{"order":{}}`, detail: "no such value"},
-		{name: "an empty one", source: "body:/id", body: `{"id":""}`, detail: "missing or empty"},
-		{name: "a blank one", source: "body:/id", body: `{"id":" "}`, detail: "no visible character"},
-		{name: "one that is too long", source: "body:/id", body: `{"id":"` + strings.Repeat("x", 2000) + `"}`, detail: "at most 1024"},
+		{name: "string in body", source: "body:/order/id", body: `{"order":{"id":"913"}}`, want: "913"},
+		{name: "number in body", source: "body:/order/id", body: `{"order":{"id":913.0}}`, want: "913"},
+		{
+			name:   "object in body",
+			source: "body:/order",
+			body:   `{"order":{}}`,
+			detail: "neither a string nor an integer",
+		},
+		{name: "missing from body", source: "body:/order/id", body: `{"order":{}}`, detail: "no such value"},
+		{name: "empty value", source: "body:/id", body: `{"id":""}`, detail: "missing or empty"},
+		{name: "whitespace value", source: "body:/id", body: `{"id":" "}`, detail: "no visible character"},
+		{
+			name:   "value too long",
+			source: "body:/id",
+			body:   `{"id":"` + strings.Repeat("x", 2000) + `"}`,
+			detail: "at most 1024",
+		},
 		{name: "the session", source: "session-id", body: `{}`, want: "cart~2F7",
 			change: func(m *azservicebus.ReceivedMessage) { s := "cart/7"; m.SessionID = &s }},
 		{name: "no session", source: "session-id", body: `{}`, detail: "session-id, and it is missing"},

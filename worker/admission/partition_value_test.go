@@ -13,7 +13,9 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-func admitWith(t *testing.T, s admission.PartitionSource, value string, property any) (admission.Message, *reason.Refusal) {
+func admitWith(
+	t *testing.T, s admission.PartitionSource, value string, property any,
+) (admission.Message, *reason.Refusal) {
 	t.Helper()
 
 	a, err := admission.New(admission.Config{Partition: s})

@@ -15,25 +15,30 @@ import (
 func runCapacity(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = Run(t.Context(), testProgram(), Process{Args: append([]string{"capacity"}, args...), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs})
+	code = Run(t.Context(), testProgram(), Process{
+		Args:   append([]string{"capacity"}, args...),
+		Stdin:  strings.NewReader(""),
+		Stdout: &out,
+		Stderr: &errs,
+	})
 	return code, out.String(), errs.String()
 }
 
-// TestCapacityPage_MatchesOutput compares each example of the page with its command.
-// After a change that is wanted: go test ./worker/app -run CapacityPage -update.
+// To regenerate the examples: go test ./worker/app -run CapacityPage -update.
 func TestCapacityPage_MatchesOutput(t *testing.T) {
 	t.Chdir(filepath.Join("..", ".."))
 	page := filepath.Join("docs", "capacity.md")
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
 	examples := 0
-	got := regexp.MustCompile("(?s)```console\n\\$ orderworker capacity ([^\n]*)\n.*?```").ReplaceAllFunc(text, func(block []byte) []byte {
-		examples++
-		line, _, _ := strings.Cut(string(block[len("```console\n"):]), "\n")
-		code, out, errs := runCapacity(t, strings.Fields(strings.TrimPrefix(line, "$ orderworker capacity "))...)
-		require.Zero(t, code, errs)
-		return []byte("```console\n" + line + "\n" + out + "```")
-	})
+	got := regexp.MustCompile("(?s)```console\n\\$ orderworker capacity ([^\n]*)\n.*?```").ReplaceAllFunc(
+		text, func(block []byte) []byte {
+			examples++
+			line, _, _ := strings.Cut(string(block[len("```console\n"):]), "\n")
+			code, out, errs := runCapacity(t, strings.Fields(strings.TrimPrefix(line, "$ orderworker capacity "))...)
+			require.Zero(t, code, errs)
+			return []byte("```console\n" + line + "\n" + out + "```")
+		})
 
 	require.Positive(t, examples)
 	if *update {
@@ -46,11 +51,16 @@ func TestCapacityPage_MatchesOutput(t *testing.T) {
 
 func TestCapacity_ValidatesFlags(t *testing.T) {
 	t.Parallel()
-	for _, wrong := range []string{"--rate=x", "--average=-1", "--size=1KM", "--size=NaN", "--filters=-1", "--write-ru=0", "--documents=0", "--outgoing=101", "--claims=maybe", "--store=20", "--broker=8",
-		"--handler=-1s", "--slots=0", "--cores=none", "--cpu-per-message=0s", "--tier=gold", "--hottest=2", "--keep=1s", "--fill=1.1", "--prices=absent.json", "--output=xml"} {
+	for _, wrong := range []string{
+		"--rate=x", "--average=-1", "--size=1KM", "--size=NaN", "--filters=-1", "--write-ru=0", "--documents=0",
+		"--outgoing=101", "--claims=maybe", "--store=20", "--broker=8",
+		"--handler=-1s", "--slots=0", "--cores=none", "--cpu-per-message=0s", "--tier=gold", "--hottest=2", "--keep=1s",
+		"--fill=1.1", "--prices=absent.json", "--output=xml",
+	} {
 		code, out, errs := runCapacity(t, "--rate=5", wrong)
 		require.Equal(t, exitUsage, code, wrong)
 		require.Empty(t, out)
+
 		flag, _, _ := strings.Cut(wrong, "=")
 		require.Contains(t, errs, flag)
 	}
@@ -59,32 +69,43 @@ func TestCapacity_ValidatesFlags(t *testing.T) {
 func TestCapacity_RejectsInvalidLoads(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		args []string
-		says string
+		args     []string
+		wantText string
 	}{
-		"no rate":                            {nil, "--rate is missing"},
-		"a rate that is no number":           {[]string{"--rate", "NaN"}, `"--rate" flag: "NaN" is not a number`},
-		"an average above the peak":          {[]string{"--rate", "5", "--average", "6"}, "--average must not exceed"},
-		"no processor":                       {[]string{"--rate", "5", "--cores", "0"}, `"--cores" flag: "0" is not a number above 0`},
-		"no use":                             {[]string{"--rate", "5", "--fill", "0"}, `"--fill" flag: "0" is not a number above 0`},
-		"a content too large for Standard":   {[]string{"--rate", "5", "--size", "256000"}, "--size: the standard tier allows bodies of up to 255700 bytes"},
-		"a content too large for a document": {[]string{"--rate", "5", "--size", "3000000", "--tier", "premium"}, "--size: the premium tier allows"},
-		"less than a byte":                   {[]string{"--rate", "5", "--size", "0"}, `"0" is not a size from 1B`},
-		"an argument":                        {[]string{"--rate", "5", "more"}, `unknown command "more"`},
+		"no rate":                {nil, "--rate is missing"},
+		"NaN rate":               {[]string{"--rate", "NaN"}, `"--rate" flag: "NaN" is not a number`},
+		"average above the peak": {[]string{"--rate", "5", "--average", "6"}, "--average must not exceed"},
+		"zero cores": {
+			[]string{"--rate", "5", "--cores", "0"}, `"--cores" flag: "0" is not a number above 0`,
+		},
+		"zero utilization": {
+			[]string{"--rate", "5", "--fill", "0"}, `"--fill" flag: "0" is not a number above 0`,
+		},
+		"content too large for Standard": {
+			[]string{"--rate", "5", "--size", "256000"},
+			"--size: the standard tier allows bodies of up to 255700 bytes",
+		},
+		"content too large for a document": {
+			[]string{"--rate", "5", "--size", "3000000", "--tier", "premium"}, "--size: the premium tier allows",
+		},
+		"less than a byte": {[]string{"--rate", "5", "--size", "0"}, `"0" is not a size from 1B`},
+		"argument":         {[]string{"--rate", "5", "more"}, `unknown command "more"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			code, _, errs := runCapacity(t, tt.args...)
 			require.Equal(t, exitUsage, code)
-			require.Contains(t, errs, tt.says)
+			require.Contains(t, errs, tt.wantText)
 		})
 	}
 }
 
 func TestCapacity_JSON(t *testing.T) {
 	t.Parallel()
-	code, out, errs := runCapacity(t, "--rate", "300", "-o", "json", "--prices", filepath.Join("..", "..", "docs", "prices.json"))
+	code, out, errs := runCapacity(t, "--rate", "300", "-o", "json", "--prices",
+		filepath.Join("..", "..", "docs", "prices.json"))
 	require.Zero(t, code, errs)
+
 	var got struct {
 		Replicas, Queues, Throughput int
 		First                        struct{ FullAtRate float64 }
@@ -99,6 +120,7 @@ func TestCapacity_JSON(t *testing.T) {
 	require.InDelta(t, 350, got.First.FullAtRate, 1e-6)
 	require.NotEmpty(t, got.Advice)
 	require.Positive(t, got.Cost[0].Cost+got.Cost[2].Cost)
+
 	_, out, _ = runCapacity(t, "--rate", "300", "-o", "json")
 	require.NotContains(t, out, `"cost"`)
 }

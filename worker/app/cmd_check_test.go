@@ -15,7 +15,7 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// serve starts an environment on this machine and returns it with the settings that reach it.
+// serve starts the emulators on loopback and returns them with their connection settings.
 func serve(t *testing.T, o testenv.Options) (*testenv.Env, map[string]string) {
 	t.Helper()
 	env, err := testenv.New(o)
@@ -38,7 +38,7 @@ func environOf(settings map[string]string) []string {
 	return environ
 }
 
-func checked(t *testing.T, settings map[string]string, args ...string) (int, checkReport, string) {
+func runCheck(t *testing.T, settings map[string]string, args ...string) (int, checkReport, string) {
 	t.Helper()
 	code, stdout, stderr := execute(t, environOf(settings), "", append([]string{"check", "-o", "json"}, args...)...)
 	var r checkReport
@@ -49,10 +49,11 @@ func checked(t *testing.T, settings map[string]string, args ...string) (int, che
 func TestCheck_PassesValidSetup(t *testing.T) {
 	t.Parallel()
 	_, settings := serve(t, testenv.Options{})
-	code, r, stderr := checked(t, settings)
+	code, r, stderr := runCheck(t, settings)
 	require.Equal(t, exitOK, code, stderr)
 	require.Empty(t, r.Findings)
 	require.Contains(t, r.Checked[1], "queue orders, except its settings")
+
 	_, stdout, _ := execute(t, environOf(settings), "", "check", "-o", "json")
 	require.Contains(t, stdout, `"findings": []`)
 	require.Contains(t, stdout, `"previews": []`)
@@ -67,25 +68,30 @@ func TestCheck_ReportsEmptyQueue(t *testing.T) {
 	code, stdout, stderr := execute(t, environOf(settings), "", "check", "--peek", "5")
 	require.Equal(t, exitOK, code, stderr)
 	require.Contains(t, stdout, "note: Queue orders is empty, so there are no messages to preview.")
-	_, r, _ := checked(t, settings, "--peek", "5")
+
+	_, r, _ := runCheck(t, settings, "--peek", "5")
 	require.Contains(t, r.Notes, "Queue orders is empty, so there are no messages to preview.")
 }
 
-// TestCheck_ReportsBandwidth multiplies slots and size and divides by what a message may
-// take of its lock.
+// The required bandwidth is concurrency times message size, over a quarter of the lock duration.
 func TestCheck_ReportsBandwidth(t *testing.T) {
 	t.Parallel()
 	env, settings := serve(t, testenv.Options{})
 	settings["WORKER_LOCK_DURATION"], settings["WORKER_CONCURRENCY"] = "40s", "20"
-	_, r, _ := checked(t, settings)
+	_, r, _ := runCheck(t, settings)
 	require.Contains(t, r.Notes[0], "WORKER_CONCURRENCY 20 x 262144 bytes")
 	require.Contains(t, r.Notes[0], "a quarter of the 40s lock needs 524 KB/s")
+
 	for _, size := range []int{10, 100_000, 50} {
-		_, err := env.Broker.Send("orders", servicebus.Message{Properties: &servicebus.Properties{MessageID: strconv.Itoa(size)}, BodyKind: servicebus.BodyData, Data: [][]byte{make([]byte, size)}})
+		_, err := env.Broker.Send("orders", servicebus.Message{
+			Properties: &servicebus.Properties{MessageID: strconv.Itoa(size)},
+			BodyKind:   servicebus.BodyData,
+			Data:       [][]byte{make([]byte, size)},
+		})
 		require.NoError(t, err)
 	}
 
-	_, r, _ = checked(t, settings, "--peek", "10")
+	_, r, _ = runCheck(t, settings, "--peek", "10")
 	require.Contains(t, r.Notes[0], "x 100000 bytes (the largest peeked message)")
 	require.Contains(t, r.Notes[0], "200 KB/s")
 }
@@ -95,57 +101,87 @@ func TestCheck_ReportsEachFaultWithItsFix(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		options testenv.Options
-		spoil   func(t *testing.T, env *testenv.Env, settings map[string]string)
+		mutate  func(t *testing.T, env *testenv.Env, settings map[string]string)
 		about   string
 		words   []string
 		warning bool
 	}{
-		{"a queue that is not there", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) { s["SERVICEBUS_QUEUE"] = "invoices" },
-			"queue", []string{`queue "invoices"`, "there is no such queue", "correct its name"}, false},
-		{"a queue that may not be received from", testenv.Options{}, func(t *testing.T, env *testenv.Env, _ map[string]string) {
+		{"missing queue", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) {
+			s["SERVICEBUS_QUEUE"] = "invoices"
+		}, "queue", []string{`queue "invoices"`, "there is no such queue", "correct its name"}, false},
+		{"receive disabled", testenv.Options{}, func(t *testing.T, env *testenv.Env, _ map[string]string) {
 			require.NoError(t, env.Broker.SetStatus("orders", servicebus.ReceiveDisabled))
 		}, "queue", []string{"disabled", "Set its status to Active"}, false},
-		{"a missing right to listen", testenv.Options{}, func(t *testing.T, env *testenv.Env, _ map[string]string) {
+		{"missing Listen permission", testenv.Options{}, func(t *testing.T, env *testenv.Env, _ map[string]string) {
 			require.NoError(t, env.Broker.SetRights("orders", servicebus.Send))
 		}, "queue", []string{"is denied", "Data"}, false},
-		{"a wrong key of the broker", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) {
-			s["SERVICEBUS_CONNECTION_STRING"] = strings.Replace(s["SERVICEBUS_CONNECTION_STRING"], servicebus.EmulatorKey, "d3Jvbmc=", 1)
+		{"wrong broker key", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) {
+			s["SERVICEBUS_CONNECTION_STRING"] = strings.Replace(s["SERVICEBUS_CONNECTION_STRING"],
+				servicebus.EmulatorKey, "d3Jvbmc=", 1)
 		}, "queue", []string{"is denied", "role"}, false},
-		{"a broker that is not up", testenv.Options{}, func(t *testing.T, _ *testenv.Env, s map[string]string) {
-			s["SERVICEBUS_CONNECTION_STRING"] = "Endpoint=sb://" + unused(t) + ";SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true"
+		{"broker down", testenv.Options{}, func(t *testing.T, _ *testenv.Env, s map[string]string) {
+			s["SERVICEBUS_CONNECTION_STRING"] = "Endpoint=sb://" + unusedAddress(t) +
+				";SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true"
 		}, "queue", []string{"cannot be reached"}, false},
-		{"a store that is not up", testenv.Options{}, func(t *testing.T, _ *testenv.Env, s map[string]string) { s["COSMOS_ENDPOINT"] = "http://" + unused(t) },
-			"container", []string{"endpoint, network"}, false},
-		{"a container that is not there", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) { s["COSMOS_CONTAINER"] = "invoices" },
-			"container", []string{"invoices", "Create the database"}, false},
-		{"a wrong key of the store", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) { s["COSMOS_KEY"] = "d3Jvbmc=" },
-			"container", []string{"401"}, false},
-		{"a missing right on the store", testenv.Options{}, func(_ *testing.T, env *testenv.Env, _ map[string]string) { env.Account.DenyData(0) },
-			"container", []string{"403"}, false},
-		{"an account with several write regions", testenv.Options{}, func(_ *testing.T, env *testenv.Env, _ map[string]string) { env.Account.SetMultiWrite(true) },
-			"container", []string{"write", "region"}, false},
-		{"orders that would expire", testenv.Options{DefaultTTL: 3600}, nil, "container", []string{"1h0m0s", "time to live"}, false},
-		{"a partition key of the first version", testenv.Options{}, func(t *testing.T, env *testenv.Env, s map[string]string) {
-			require.NoError(t, env.Account.CreateContainer("orders", cosmosdb.ContainerSpec{ID: "old", PartitionKey: []string{"/pk"}, KeyVersion: 1, DefaultTTL: -1}))
+		{"store down", testenv.Options{}, func(t *testing.T, _ *testenv.Env, s map[string]string) {
+			s["COSMOS_ENDPOINT"] = "http://" + unusedAddress(t)
+		}, "container", []string{"endpoint, network"}, false},
+		{"missing container", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) {
+			s["COSMOS_CONTAINER"] = "invoices"
+		}, "container", []string{"invoices", "Create the database"}, false},
+		{"wrong store key", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) {
+			s["COSMOS_KEY"] = "d3Jvbmc="
+		}, "container", []string{"401"}, false},
+		{"missing store permission", testenv.Options{}, func(_ *testing.T, env *testenv.Env, _ map[string]string) {
+			env.Account.DenyData(0)
+		}, "container", []string{"403"}, false},
+		{
+			"account with several write regions", testenv.Options{},
+			func(_ *testing.T, env *testenv.Env, _ map[string]string) { env.Account.SetMultiWrite(true) },
+			"container", []string{"write", "region"}, false,
+		},
+		{
+			"default TTL expires orders", testenv.Options{DefaultTTL: 3600}, nil, "container",
+			[]string{"1h0m0s", "time to live"}, false,
+		},
+		{"version 1 partition key", testenv.Options{}, func(t *testing.T, env *testenv.Env, s map[string]string) {
+			require.NoError(t, env.Account.CreateContainer("orders", cosmosdb.ContainerSpec{
+				ID:           "old",
+				PartitionKey: []string{"/pk"},
+				KeyVersion:   1,
+				DefaultTTL:   -1,
+			}))
 			s["COSMOS_CONTAINER"] = "old"
 		}, "container", []string{"version"}, false},
-		{"a partition key that is the content of orders", testenv.Options{}, func(t *testing.T, env *testenv.Env, s map[string]string) {
-			require.NoError(t, env.Account.CreateContainer("orders", cosmosdb.ContainerSpec{ID: "keyed", PartitionKey: []string{"/order"}, DefaultTTL: -1}))
-			s["COSMOS_CONTAINER"] = "keyed"
-		}, "container", []string{`type "order"`, "/pk"}, false},
+		{
+			"partition key path collides with content", testenv.Options{},
+			func(t *testing.T, env *testenv.Env, s map[string]string) {
+				require.NoError(t, env.Account.CreateContainer("orders", cosmosdb.ContainerSpec{
+					ID:           "keyed",
+					PartitionKey: []string{"/order"},
+					DefaultTTL:   -1,
+				}))
+				s["COSMOS_CONTAINER"] = "keyed"
+			}, "container", []string{`type "order"`, "/pk"}, false,
+		},
 		{"unique keys", testenv.Options{}, func(t *testing.T, env *testenv.Env, s map[string]string) {
-			require.NoError(t, env.Account.CreateContainer("orders", cosmosdb.ContainerSpec{ID: "unique", PartitionKey: []string{"/pk"}, DefaultTTL: -1, UniqueKeys: [][]string{{"/order/number"}}}))
+			require.NoError(t, env.Account.CreateContainer("orders", cosmosdb.ContainerSpec{
+				ID:           "unique",
+				PartitionKey: []string{"/pk"},
+				DefaultTTL:   -1,
+				UniqueKeys:   [][]string{{"/order/number"}},
+			}))
 			s["COSMOS_CONTAINER"] = "unique"
 		}, "container", []string{"unique"}, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			env, settings := serve(t, tt.options)
-			if tt.spoil != nil {
-				tt.spoil(t, env, settings)
+			if tt.mutate != nil {
+				tt.mutate(t, env, settings)
 			}
 
-			code, r, stderr := checked(t, settings)
+			code, r, stderr := runCheck(t, settings)
 			if tt.warning {
 				require.Equal(t, exitOK, code, "%+v %s", r, stderr)
 			} else {
@@ -170,8 +206,8 @@ func TestCheck_ReportsEachFaultWithItsFix(t *testing.T) {
 	}
 }
 
-// unused is an address on which nothing listens.
-func unused(t *testing.T) string {
+// unusedAddress is an address on which nothing listens.
+func unusedAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -181,20 +217,26 @@ func unused(t *testing.T) string {
 
 func TestPreview_IdentifiesSharedKeys(t *testing.T) {
 	t.Parallel()
-	env, settings := serve(t, testenv.Options{Adjust: func(q *servicebus.Queue) { q.RequiresDuplicateDetection = false }})
+	env, settings := serve(t,
+		testenv.Options{Adjust: func(q *servicebus.Queue) { q.RequiresDuplicateDetection = false }})
 	for _, body := range []string{`{"a":1}`, `{ "a": 1.0 }`, `{"a":2}`, `not json`} {
-		_, err := env.Broker.Send("orders", servicebus.Message{Properties: &servicebus.Properties{MessageID: "7"}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte(body)}})
+		_, err := env.Broker.Send("orders", servicebus.Message{
+			Properties: &servicebus.Properties{MessageID: "7"},
+			BodyKind:   servicebus.BodyData,
+			Data:       [][]byte{[]byte(body)},
+		})
 		require.NoError(t, err)
 	}
 
 	settings["WORKER_KEY"] = "message-id"
-	code, r, stderr := checked(t, settings, "--peek", "10")
+	code, r, stderr := runCheck(t, settings, "--peek", "10")
 	require.Equal(t, exitOK, code, stderr)
 	require.Len(t, r.Previews, 4)
 	require.Equal(t, []string{"create", "complete", "dead-letter as ContentConflict", "dead-letter as NotJSON"},
 		[]string{r.Previews[0].Decision, r.Previews[1].Decision, r.Previews[2].Decision, r.Previews[3].Decision})
 	require.Contains(t, r.Previews[1].Why, "message 1, which is ahead of it")
 	require.Equal(t, "7", r.Previews[3].Key, "a message with an unreadable body still has its key")
+
 	settings["WORKER_KEY"] = "property:order"
 	_, stdout, _ := execute(t, environOf(settings), "", "check", "--peek", "1")
 	require.Contains(t, stdout, `MessageId "7"`)
@@ -211,15 +253,20 @@ func TestPreview_IsReadOnly(t *testing.T) {
 	t.Parallel()
 	env, settings := serve(t, testenv.Options{})
 	for _, m := range []struct{ id, body string }{{"1", `{"a":1}`}, {"2", `not json`}, {"", `{"a":1}`}} {
-		_, err := env.Broker.Send("orders", servicebus.Message{Properties: &servicebus.Properties{MessageID: m.id}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte(m.body)}})
+		_, err := env.Broker.Send("orders", servicebus.Message{
+			Properties: &servicebus.Properties{MessageID: m.id},
+			BodyKind:   servicebus.BodyData,
+			Data:       [][]byte{[]byte(m.body)},
+		})
 		require.NoError(t, err)
 	}
 
-	code, r, stderr := checked(t, settings, "--peek", "10")
+	code, r, stderr := runCheck(t, settings, "--peek", "10")
 	require.Equal(t, exitOK, code, stderr)
 	require.Len(t, r.Previews, 3)
 	require.Equal(t, []string{"create", "dead-letter as NotJSON", "dead-letter as MissingMessageId"},
 		[]string{r.Previews[0].Decision, r.Previews[1].Decision, r.Previews[2].Decision})
+
 	counts, err := env.Broker.Counts("orders")
 	require.NoError(t, err)
 	require.EqualValues(t, 3, counts.Active)
@@ -230,10 +277,14 @@ func TestCheck_WarnsOfUndecodableMessage(t *testing.T) {
 	t.Parallel()
 	env, settings := serve(t, testenv.Options{})
 	_, err := env.Broker.Send("orders", servicebus.Message{
-		Properties: &servicebus.Properties{MessageID: "1"}, ApplicationProperties: servicebus.Map{{Key: "DeadLetterReason", Value: int32(5)}}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte("{}")},
+		Properties:            &servicebus.Properties{MessageID: "1"},
+		ApplicationProperties: servicebus.Map{{Key: "DeadLetterReason", Value: int32(5)}},
+		BodyKind:              servicebus.BodyData,
+		Data:                  [][]byte{[]byte("{}")},
 	})
+
 	require.NoError(t, err)
-	code, r, stderr := checked(t, settings, "--peek", "10")
+	code, r, stderr := runCheck(t, settings, "--peek", "10")
 	require.Equal(t, exitOK, code, stderr)
 	require.Len(t, r.Findings, 1)
 	require.Equal(t, severityWarning, r.Findings[0].Severity)
@@ -245,28 +296,31 @@ func TestSend_EmptyMessageIDMustBeExplicit(t *testing.T) {
 	_, settings := serve(t, testenv.Options{})
 	code, _, stderr := execute(t, environOf(settings), "{\"message_id\":\"\",\"body\":{}}\n{\"body\":{}}\n", "send")
 	require.Equal(t, exitOK, code, stderr)
-	_, r, _ := checked(t, settings, "--peek", "2")
+
+	_, r, _ := runCheck(t, settings, "--peek", "2")
 	require.Equal(t, "dead-letter as MissingMessageId", r.Previews[0].Decision)
-	require.True(t, identity.LooksAssigned(r.Previews[1].MessageID), "the broker assigns one to a message that has none")
+	require.True(t, identity.LooksAssigned(r.Previews[1].MessageID),
+		"the broker assigns one to a message that has none")
 }
 
 func TestCheck_DetectsSessionMismatch(t *testing.T) {
 	t.Parallel()
 	_, plain := serve(t, testenv.Options{})
 	plain["SERVICEBUS_SESSIONS"] = "true"
-	code, r, _ := checked(t, plain)
+	code, r, _ := runCheck(t, plain)
 	require.Equal(t, exitDifferent, code)
 	require.Contains(t, r.Findings[0].Text, "does not require sessions")
 
 	_, sessions := serve(t, testenv.Options{Adjust: func(q *servicebus.Queue) { q.RequiresSession = true }})
-	code, r, _ = checked(t, sessions)
+	code, r, _ = runCheck(t, sessions)
 	require.Equal(t, exitDifferent, code)
 	require.Contains(t, r.Findings[0].Fix, "SERVICEBUS_SESSIONS=true")
 	sessions["SERVICEBUS_SESSIONS"] = "true"
-	code, r, _ = checked(t, sessions)
+	code, r, _ = runCheck(t, sessions)
 	require.Equal(t, exitOK, code, r.Findings)
 	require.Contains(t, r.Notes[1], "requires sessions")
+
 	sessions["WORKER_SESSION_ON_FAILURE"] = "stop"
-	_, r, _ = checked(t, sessions)
+	_, r, _ = runCheck(t, sessions)
 	require.Contains(t, r.Notes[2], "must not be forwarded")
 }

@@ -19,7 +19,8 @@ func TestGet_ShowsStoredDocuments(t *testing.T) {
 	require.Empty(t, stdout)
 	require.Contains(t, stderr, "nothing is stored for this key: there is no document 1042 in orders/orders")
 
-	code, _, stderr = execute(t, environ, `{"message_id":"1042","body":{"amount":40,"lines":[{"sku":"a"}]}}`, "deadletter", "import", "-", "--execute", "--reason", "set up")
+	code, _, stderr = execute(t, environ, `{"message_id":"1042","body":{"amount":40,"lines":[{"sku":"a"}]}}`,
+		"deadletter", "import", "-", "--execute", "--reason", "set up")
 	require.Equal(t, exitOK, code, stderr)
 	for name := range settings {
 		if name == "SERVICEBUS_CONNECTION_STRING" || name == "SERVICEBUS_QUEUE" {
@@ -30,7 +31,9 @@ func TestGet_ShowsStoredDocuments(t *testing.T) {
 	environ = environOf(settings)
 	code, stdout, stderr = execute(t, environ, "", "get", "1042")
 	require.Equal(t, exitOK, code, stderr)
-	require.Regexp(t, `(?s)document id +1042\n.*program +orderworker .*hash +[0-9a-f]{64}\n.*name +line-1\n.*"sku": "a"`, stdout)
+	require.Regexp(t,
+		`(?s)document id +1042\n.*program +orderworker .*hash +[0-9a-f]{64}\n.*name +line-1\n.*"sku": "a"`, stdout)
+
 	code, stdout, stderr = execute(t, environ, "", "get", "1042", "-o", "json")
 	require.Equal(t, exitOK, code, stderr)
 	var s getOutput
@@ -56,6 +59,7 @@ func TestGet_UsesConsumerAndKind(t *testing.T) {
 	_, settings := serve(t, testenv.Options{})
 	_, _, stderr := execute(t, environOf(settings), "", "get", "17", "--kind", "number", "--consumer", "billing")
 	require.Contains(t, stderr, "there is no document ~for.billing.~number.17 in")
+
 	code, _, stderr := execute(t, environOf(settings), "", "get", "17", "--kind", "colour")
 	require.Equal(t, exitUsage, code)
 	require.Contains(t, stderr, `"--kind" flag: "colour" is not one of string, ulong`)
@@ -83,13 +87,16 @@ func TestKeyFlags_EncodeLikeWorker(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"text stays", []string{"1042"}, "1042"},
-		{"a blank at the end counts", []string{"1042 "}, "1042~20"},
-		{"a number below zero", []string{"--kind", "number", "--", "-5"}, "~number.-5"},
-		{"a uuid in upper case", []string{"--kind", "uuid", "3F2504E0-4F89-41D3-9A0C-0305E82C3301"}, "~uuid.3f2504e0-4f89-41d3-9a0c-0305e82c3301"},
+		{"string is unchanged", []string{"1042"}, "1042"},
+		{"trailing space is significant", []string{"1042 "}, "1042~20"},
+		{"negative number", []string{"--kind", "number", "--", "-5"}, "~number.-5"},
+		{
+			"uuid in upper case", []string{"--kind", "uuid", "3F2504E0-4F89-41D3-9A0C-0305E82C3301"},
+			"~uuid.3f2504e0-4f89-41d3-9a0c-0305e82c3301",
+		},
 		{"binary in upper case", []string{"--kind", "binary", "00FF"}, "~binary.00ff"},
-		{"an event", []string{"--kind", "cloudevent", "--event-source", "/shop", "e-1"}, "~event.~2Fshop.e-1"},
-		{"a consumer", []string{"--consumer", "billing", "1042"}, "~for.billing.1042"},
+		{"event", []string{"--kind", "cloudevent", "--event-source", "/shop", "e-1"}, "~event.~2Fshop.e-1"},
+		{"consumer", []string{"--consumer", "billing", "1042"}, "~for.billing.1042"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -109,17 +116,17 @@ func TestKeyFlags_RejectInvalidKeys(t *testing.T) {
 	}{
 		{"empty", []string{""}, "the key is empty"},
 		{"blank", []string{" \t"}, "no visible character"},
-		{"no UTF-8", []string{"a\xff"}, "not UTF-8"},
-		{"no unsigned long", []string{"--kind", "ulong", "--", "-1"}, "from 0 to 18446744073709551615"},
-		{"no uuid", []string{"--kind", "uuid", "42"}, "32 hexadecimal digits"},
-		{"half a byte", []string{"--kind", "binary", "abc"}, "pairs of hexadecimal digits"},
-		{"a number with an exponent", []string{"--kind", "number", "1e3"}, "decimal integer"},
-		{"an unsigned long with zeros in front", []string{"--kind", "ulong", "042"}, "without leading zeros"},
-		{"a uuid without dashes", []string{"--kind", "uuid", "3f2504e04f8941d39a0c0305e82c3301"}, "with dashes"},
-		{"a fraction", []string{"--kind", "number", "17.5"}, "decimal integer"},
-		{"no number", []string{"--kind", "number", "seventeen"}, "decimal integer"},
-		{"an event without its source", []string{"--kind", "cloudevent", "e-1"}, "Set its source with --event-source"},
-		{"a source without an event", []string{"--event-source", "/shop", "1"}, "only a cloudevent has a source"},
+		{"invalid UTF-8", []string{"a\xff"}, "not UTF-8"},
+		{"invalid ulong", []string{"--kind", "ulong", "--", "-1"}, "from 0 to 18446744073709551615"},
+		{"invalid UUID", []string{"--kind", "uuid", "42"}, "32 hexadecimal digits"},
+		{"odd hex length", []string{"--kind", "binary", "abc"}, "pairs of hexadecimal digits"},
+		{"number with an exponent", []string{"--kind", "number", "1e3"}, "decimal integer"},
+		{"ulong with leading zero", []string{"--kind", "ulong", "042"}, "without leading zeros"},
+		{"uuid without dashes", []string{"--kind", "uuid", "3f2504e04f8941d39a0c0305e82c3301"}, "with dashes"},
+		{"fraction", []string{"--kind", "number", "17.5"}, "decimal integer"},
+		{"invalid number", []string{"--kind", "number", "seventeen"}, "decimal integer"},
+		{"event without its source", []string{"--kind", "cloudevent", "e-1"}, "Set its source with --event-source"},
+		{"source without an event", []string{"--event-source", "/shop", "1"}, "only a cloudevent has a source"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

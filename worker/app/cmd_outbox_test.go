@@ -38,7 +38,10 @@ func TestOutboxDiscard_ArchiveCanBeRestored(t *testing.T) {
 			Send(worker.Outgoing{Name: "copy", To: "orders", Body: m.Body}), nil
 	})
 
-	sys := system{Process: Process{Environ: environOf(settings), Stdout: io.Discard, Stderr: io.Discard}, program: program}
+	sys := system{
+		Process: Process{Environ: environOf(settings), Stdout: io.Discard, Stderr: io.Discard},
+		program: program,
+	}
 	c := newOutbox(sys)
 	c.SetContext(t.Context())
 	require.NoError(t, c.ParseFlags(nil))
@@ -47,7 +50,8 @@ func TestOutboxDiscard_ArchiveCanBeRestored(t *testing.T) {
 	defer r.close()
 
 	require.NoError(t, env.Broker.SetStatus("orders", servicebus.Disabled))
-	require.True(t, r.pipeline.Process(t.Context(), &azservicebus.ReceivedMessage{MessageID: "1", Body: []byte(body)}).Unsent)
+	require.True(t,
+		r.pipeline.Process(t.Context(), &azservicebus.ReceivedMessage{MessageID: "1", Body: []byte(body)}).Unsent)
 	stale, err := r.store.Pending(t.Context(), "", "1")
 	require.NoError(t, err)
 	_, err = r.store.TakeUp(t.Context(), stale) // a worker retries after the operator has read it

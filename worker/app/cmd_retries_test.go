@@ -61,7 +61,8 @@ func TestRetries_ListAndRetryNow(t *testing.T) {
 	require.Contains(t, run(exitOK, "", "retries", "list", "--local"), "quota exceeded")
 	require.NoError(t, probe(health.URL+"/readyz?latch"))
 
-	require.Contains(t, run(exitFailure, "", "retries", "now", "1", "99"), "message 99: the message is not in the queue")
+	require.Contains(t, run(exitFailure, "", "retries", "now", "1", "99"),
+		"message 99: the message is not in the queue")
 	var listed []worker.Retry
 	require.NoError(t, json.Unmarshal([]byte(run(exitOK, "", "retries", "list", "--output", "json")), &listed))
 	require.True(t, listed[0].Due.Before(listed[1].Due.Add(-10*time.Minute)), "only the first was brought forward")

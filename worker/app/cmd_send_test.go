@@ -22,13 +22,20 @@ import (
 func execute(t *testing.T, environ []string, stdin string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = Run(t.Context(), testProgram(), Process{Args: args, Environ: environ, Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs})
+	code = Run(t.Context(), testProgram(), Process{
+		Args:    args,
+		Environ: environ,
+		Stdin:   strings.NewReader(stdin),
+		Stdout:  &out,
+		Stderr:  &errs,
+	})
 	return code, out.String(), errs.String()
 }
 
 func TestSend_ValidatesAllInputFirst(t *testing.T) {
 	t.Parallel()
-	code, _, stderr := execute(t, nil, "{\"message_id\":\"1\",\"body\":{}}\n\n{\"messageid\":\"2\"}\nnot json\n", "send")
+	code, _, stderr := execute(t, nil, "{\"message_id\":\"1\",\"body\":{}}\n\n{\"messageid\":\"2\"}\nnot json\n",
+		"send")
 	require.Equal(t, exitUsage, code)
 	require.Contains(t, stderr, "nothing was done")
 	require.Contains(t, stderr, "standard input, line 3")
@@ -60,7 +67,8 @@ func TestSend_ExplainsUnreachableBroker(t *testing.T) {
 func TestSend_OversizedMessageIsNotAClientError(t *testing.T) {
 	t.Parallel()
 	_, settings := serve(t, testenv.Options{})
-	code, _, stderr := execute(t, environOf(settings), `{"message_id":"1","body":"`+strings.Repeat("x", 2<<20)+`"}`, "send")
+	code, _, stderr := execute(t, environOf(settings), `{"message_id":"1","body":"`+strings.Repeat("x", 2<<20)+`"}`,
+		"send")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, `larger than "orders" allows`)
 	require.NotContains(t, stderr, "client library")
@@ -68,7 +76,9 @@ func TestSend_OversizedMessageIsNotAClientError(t *testing.T) {
 
 func TestRun_UsageErrorExitCode(t *testing.T) {
 	t.Parallel()
-	for _, args := range [][]string{{"run", "--nonsense"}, {"run", "extra"}, {"nonsense"}, {"check", "-o", "xml"}, {"get"}} {
+	for _, args := range [][]string{
+		{"run", "--nonsense"}, {"run", "extra"}, {"nonsense"}, {"check", "-o", "xml"}, {"get"},
+	} {
 		code, _, stderr := execute(t, nil, "", args...)
 		require.Equal(t, exitUsage, code, "%v: %s", args, stderr)
 		require.NotEmpty(t, stderr)
@@ -81,7 +91,14 @@ func TestSend_InterruptReportsProgress(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
 	var stdout, stderr bytes.Buffer
-	code := Run(ctx, testProgram(), Process{Args: []string{"send"}, Environ: environOf(settings), Stdin: strings.NewReader(`{"message_id":"1","body":{}}`), Stdout: &stdout, Stderr: &stderr})
+	code := Run(ctx, testProgram(), Process{
+		Args:    []string{"send"},
+		Environ: environOf(settings),
+		Stdin:   strings.NewReader(`{"message_id":"1","body":{}}`),
+		Stdout:  &stdout,
+		Stderr:  &stderr,
+	})
+
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr.String(), "interrupted: message 1 was not sent, nor any after it; 0 before it were")
 	counts, err := env.Broker.Counts("orders")
@@ -92,10 +109,18 @@ func TestSend_InterruptReportsProgress(t *testing.T) {
 func TestSend_InterruptFinishesSendInFlight(t *testing.T) {
 	t.Parallel()
 	ctx, stop := context.WithCancel(t.Context())
-	env, settings := serve(t, testenv.Options{Faults: fault.Script(fault.On("servicebus.send").Before(fault.Call(stop)))})
+	env, settings := serve(t,
+		testenv.Options{Faults: fault.Script(fault.On("servicebus.send").Before(fault.Call(stop)))})
 	var stdout, stderr bytes.Buffer
 	lines := `{"message_id":"1","body":{}}` + "\n" + `{"message_id":"2","body":{}}`
-	code := Run(ctx, testProgram(), Process{Args: []string{"send"}, Environ: environOf(settings), Stdin: strings.NewReader(lines), Stdout: &stdout, Stderr: &stderr})
+	code := Run(ctx, testProgram(), Process{
+		Args:    []string{"send"},
+		Environ: environOf(settings),
+		Stdin:   strings.NewReader(lines),
+		Stdout:  &stdout,
+		Stderr:  &stderr,
+	})
+
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr.String(), "interrupted: message 2 was not sent, nor any after it; 1 before it were")
 	counts, err := env.Broker.Counts("orders")
@@ -118,19 +143,22 @@ func TestSend_RejectsInvalidInput(t *testing.T) {
 		args  []string
 		want  string
 	}{
-		{"nothing", "", nil, "standard input contains no messages"},
+		{"empty input", "", nil, "standard input contains no messages"},
 		{"blank lines", "\n \n", nil, "standard input contains no messages"},
 		{"truncated UTF-16", "\xff\xfe{\x00}", nil, "UTF-16"},
-		{"an empty file", "", []string{file("empty", "")}, filepath.Join(folder, "empty") + " contains no messages"},
+		{"empty file", "", []string{file("empty", "")}, filepath.Join(folder, "empty") + " contains no messages"},
 		{"no file", "", []string{filepath.Join(folder, "none")}, filepath.Join(folder, "none") + ": no such file"},
-		{"a folder", "", []string{folder}, "is a directory"},
+		{"folder", "", []string{folder}, "is a directory"},
 		{"two files", "", []string{"a", "b"}, "accepts at most 1 arg(s)"},
 		{"zeros", "", []string{file("zeros", "{}\x00")}, "line 1:"},
-		{"a compressed file", "", []string{file("gz", "\x1f\x8b\x08\x00rest")}, "line 1:"},
-		{"text of another encoding", "", []string{file("latin", "{\"body\":\"caf\xe9\"}")}, "line 1:"},
-		{"a misspelt member", `{"mesage_id":"1"}`, nil, `unknown member "mesage_id". The members are message_id, message_id_amqp, `},
-		{"a foreign member", `{"quantity":1}`, nil, `unknown member "quantity". The members are message_id, `},
-		{"a number for an id", `{"message_id":1}`, nil, "message_id: must be a string, and is a number"},
+		{"compressed file", "", []string{file("gz", "\x1f\x8b\x08\x00rest")}, "line 1:"},
+		{"Latin-1 file", "", []string{file("latin", "{\"body\":\"caf\xe9\"}")}, "line 1:"},
+		{
+			"misspelt member", `{"mesage_id":"1"}`, nil,
+			`unknown member "mesage_id". The members are message_id, message_id_amqp, `,
+		},
+		{"unknown member", `{"quantity":1}`, nil, `unknown member "quantity". The members are message_id, `},
+		{"numeric ID", `{"message_id":1}`, nil, "message_id: must be a string, not a number"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -160,21 +188,22 @@ func TestSend_OversizedMessageNamesLimits(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
 	_, settings := serve(t, testenv.Options{})
-	code, _, stderr := execute(t, environOf(settings), `{"message_id":"1","body":"`+strings.Repeat("x", 300_000)+`"}`, "send")
+	code, _, stderr := execute(t, environOf(settings), `{"message_id":"1","body":"`+strings.Repeat("x", 300_000)+`"}`,
+		"send")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, "256 KB in the Standard tier")
 	require.Contains(t, stderr, "300028 bytes")
 }
 
-// endsOnce is a terminal: after its end it would wait for more.
-type endsOnce struct {
+// singleEOFReader imitates a terminal, where a read after EOF would block.
+type singleEOFReader struct {
 	t    *testing.T
 	text io.Reader
 	done bool
 }
 
-func (e *endsOnce) Read(p []byte) (int, error) {
-	require.False(e.t, e.done, "it was asked again after its end")
+func (e *singleEOFReader) Read(p []byte) (int, error) {
+	require.False(e.t, e.done, "read after EOF")
 	n, err := e.text.Read(p)
 	e.done = errors.Is(err, io.EOF)
 	return n, err
@@ -182,7 +211,8 @@ func (e *endsOnce) Read(p []byte) (int, error) {
 
 func TestReadLines_StopsAtFirstEOF(t *testing.T) {
 	t.Parallel()
-	lines, err := readLines(system{Process: Process{Stdin: &endsOnce{t: t, text: strings.NewReader("{}\n")}}}, "-", messagejson.Decode)
+	lines, err := readLines(system{Process: Process{Stdin: &singleEOFReader{t: t, text: strings.NewReader("{}\n")}}},
+		"-", messagejson.Decode)
 	require.NoError(t, err)
 	require.Len(t, lines, 1)
 }

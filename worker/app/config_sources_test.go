@@ -18,24 +18,31 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-const twoQueues = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[{"Name":"orders"},{"Name":"payments"}]}]}}`
+const twoQueues = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns",` +
+	`"Queues":[{"Name":"orders"},{"Name":"payments"}]}]}}`
 
-// storing is a source whose handler stores a message under a type, after it has waited for what
-// hold gives.
+// storing returns a source whose handler waits on hold, then stores the message under a type.
 func storing(name, kind string, hold func(context.Context)) app.Program {
-	return app.Program{Name: name, Types: []string{kind}, Handler: worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
-		hold(ctx)
-		if strings.Contains(string(m.Body), "poison") {
-			return worker.Effects{}, worker.Reject("Poison", context.Canceled)
-		}
-		return worker.Create(worker.Document{Type: kind, Content: m.Body}), nil
-	})}
+	return app.Program{
+		Name:  name,
+		Types: []string{kind},
+		Handler: worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			hold(ctx)
+			if strings.Contains(string(m.Body), "poison") {
+				return worker.Effects{}, worker.Reject("Poison", context.Canceled)
+			}
+			return worker.Create(worker.Document{Type: kind, Content: m.Body}), nil
+		}),
+	}
 }
 
 func free(context.Context) {}
 
 func twoSources(orders, payments func(context.Context)) app.Program {
-	return app.Program{Name: "shop", Sources: []app.Program{storing("shop-orders", "order", orders), storing("shop-payments", "payment", payments)}}
+	return app.Program{
+		Name:    "shop",
+		Sources: []app.Program{storing("shop-orders", "order", orders), storing("shop-payments", "payment", payments)},
+	}
 }
 
 func startTwoQueues(t *testing.T) *apptest.Env {
@@ -59,6 +66,7 @@ func TestSources_ProcessTheSameMessageID(t *testing.T) {
 		sendTo(t, env, shop, source, `{"message_id":"42","body":{"n":1}}`)
 	}
 	require.Eventually(t, func() bool { return len(env.Services.Stored()) == 2 }, time.Minute, 20*time.Millisecond)
+
 	outcomes := running.Stop()
 	require.Equal(t, 2, outcomes["created"], outcomes)
 	require.Contains(t, env.Run(shop, "get", "42", "--source", "shop-payments"), "shop-payments")
@@ -74,6 +82,7 @@ func TestSources_DoNotBlockEachOther(t *testing.T) {
 		sendTo(t, env, shop, "shop-payments", `{"message_id":"`+id+`","body":{"n":1}}`)
 	}
 	require.Eventually(t, func() bool { return len(env.Services.Stored()) == 3 }, time.Minute, 20*time.Millisecond)
+
 	running.Stop()
 }
 
@@ -91,11 +100,14 @@ func TestSources_ReviewOnlyTheirDeadLetters(t *testing.T) {
 	code, _, stderr := env.Command(shop, "", "deadletter", "list")
 	require.Equal(t, 2, code)
 	require.Contains(t, stderr, "select one with --source: shop-orders, shop-payments")
-	require.Contains(t, env.Run(shop, "deadletter", "show", "1", "--source", "shop-payments"), "shop --source shop-payments deadletter reprocess 1")
-	_, stdout, stderr := env.Command(shop, "", "deadletter", "reprocess", "1", "--reason", "try", "--source", "shop-orders", "--queue", "payments")
+	require.Contains(t, env.Run(shop, "deadletter", "show", "1", "--source", "shop-payments"),
+		"shop --source shop-payments deadletter reprocess 1")
+
+	_, stdout, stderr := env.Command(shop, "", "deadletter", "reprocess", "1", "--reason", "try", "--source",
+		"shop-orders", "--queue", "payments")
 	require.Contains(t, stdout+stderr, "Run:  shop --source shop-payments deadletter reprocess 1")
 	require.NotContains(t, stdout, "reprocessed")
-	require.Empty(t, env.Services.Stored(), "the handler of another source does not get it")
+	require.Empty(t, env.Services.Stored(), "another source's handler must not process it")
 }
 
 func TestHealth_NamesEachSource(t *testing.T) {

@@ -30,17 +30,19 @@ func TestSettings_WarnOfLikelyMistakes(t *testing.T) {
 		require.Contains(t, stderr, want)
 		require.NotContains(t, stderr, "hidden")
 
-		_, err := settle(t, withEmulator(setting))
+		_, err := loadConfig(t, withEmulator(setting))
 		require.NoError(t, err)
 	}
 
-	_, _, stderr := execute(t, withEmulator("WORKER_HASH_ONLY=/a, /b", "WORKER_SERVICE_HOST=x"), "{}", "send", "--check")
+	_, _, stderr := execute(t, withEmulator("WORKER_HASH_ONLY=/a, /b", "WORKER_SERVICE_HOST=x"), "{}", "send",
+		"--check")
 	require.Empty(t, stderr)
 }
 
 func TestSettings_AcceptCommonSpellings(t *testing.T) {
 	t.Parallel()
-	c, err := settle(t, withEmulator("WORKER_LOG_LEVEL=WARN", "WORKER_HEALTH_ADDRESS=OFF", "WORKER_LOOK_FIRST=Always",
+	c, err := loadConfig(t, withEmulator("WORKER_LOG_LEVEL=WARN", "WORKER_HEALTH_ADDRESS=OFF",
+		"WORKER_LOOK_FIRST=Always",
 		"WORKER_MESSAGE_TTL=P10675199DT2H48M5.4775807S", "SERVICEBUS_CONNECTION_STRING="+emulatorString+"\r"))
 	require.NoError(t, err)
 	require.Equal(t, slog.LevelWarn, c.logLevel)

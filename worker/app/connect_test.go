@@ -45,12 +45,19 @@ func TestConnect_DistinguishesWrongPeerFromUnreachable(t *testing.T) {
 		emulator      bool
 		want          []string
 	}{
-		{"nobody listens", unused(t), true, []string{"cannot be reached", "connection refused", "firewall"}},
-		{"it speaks no TLS", peer(t, func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.6 and more of the same\r\n") }), false,
-			[]string{"the peer is not Service Bus", "TLS", "UseDevelopmentEmulator=true"}},
-		{"it speaks TLS", peer(t, func(c net.Conn) { _ = tls.Server(c, &tls.Config{}).Handshake() }), true, []string{"the peer is not Service Bus", "UseDevelopmentEmulator"}},
-		{"it hangs up", peer(t, func(net.Conn) {}), true, []string{"the peer is not Service Bus"}},
-		{"another authority", web.Listener.Addr().String(), false, []string{"certificate", "proxy"}},
+		{"connection refused", unusedAddress(t), true, []string{"cannot be reached", "connection refused", "firewall"}},
+		{
+			"peer without TLS",
+			peer(t, func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.6 and more of the same\r\n") }),
+			false,
+			[]string{"the peer is not Service Bus", "TLS", "UseDevelopmentEmulator=true"},
+		},
+		{
+			"unexpected TLS", peer(t, func(c net.Conn) { _ = tls.Server(c, &tls.Config{}).Handshake() }), true,
+			[]string{"the peer is not Service Bus", "UseDevelopmentEmulator"},
+		},
+		{"peer disconnects", peer(t, func(net.Conn) {}), true, []string{"the peer is not Service Bus"}},
+		{"untrusted certificate", web.Listener.Addr().String(), false, []string{"certificate", "proxy"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -58,8 +65,10 @@ func TestConnect_DistinguishesWrongPeerFromUnreachable(t *testing.T) {
 			if tt.emulator {
 				text += ";UseDevelopmentEmulator=true"
 			}
-			code, _, stderr := execute(t, []string{"SERVICEBUS_CONNECTION_STRING=" + text}, `{"message_id":"1","body":{}}`, "send")
+			code, _, stderr := execute(t, []string{"SERVICEBUS_CONNECTION_STRING=" + text},
+				`{"message_id":"1","body":{}}`, "send")
 			require.Equal(t, exitFailure, code)
+
 			for _, word := range tt.want {
 				require.Contains(t, stderr, word)
 			}
@@ -68,7 +77,9 @@ func TestConnect_DistinguishesWrongPeerFromUnreachable(t *testing.T) {
 	}
 
 	silent := peer(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
-	p := receivingProblem(config{connectionString: "Endpoint=sb://" + silent + ";SharedAccessKeyName=k;SharedAccessKey=s"}, context.DeadlineExceeded)
+	p := receivingProblem(config{
+		connectionString: "Endpoint=sb://" + silent + ";SharedAccessKeyName=k;SharedAccessKey=s",
+	}, context.DeadlineExceeded)
 	require.ErrorContains(t, p, "cannot be reached, or does not respond to AMQP")
 }
 
@@ -79,10 +90,12 @@ func TestConnect_ReportsProtocolMismatch(t *testing.T) {
 		_, _ = io.Copy(io.Discard, c)
 	})
 	settings := map[string]string{
-		"SERVICEBUS_CONNECTION_STRING": "Endpoint=sb://" + address + ";SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true",
-		"COSMOS_ENDPOINT":              "http://" + unused(t), "COSMOS_KEY": "c2VjcmV0",
+		"SERVICEBUS_CONNECTION_STRING": "Endpoint=sb://" + address +
+			";SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true",
+		"COSMOS_ENDPOINT": "http://" + unusedAddress(t), "COSMOS_KEY": "c2VjcmV0",
 	}
-	_, r, _ := checked(t, settings)
+
+	_, r, _ := runCheck(t, settings)
 	last := r.Findings[len(r.Findings)-1]
 	require.Contains(t, last.Text, `queue "orders" at `+address+`: unexpected protocol "HTTP"`)
 	require.Contains(t, last.Fix, "Check host, port")
@@ -94,7 +107,8 @@ func TestConnect_ReportsProtocolMismatch(t *testing.T) {
 func TestSend_EncodingErrorIsNotANetworkError(t *testing.T) {
 	t.Parallel()
 	_, settings := serve(t, testenv.Options{})
-	code, _, stderr := execute(t, environOf(settings), `{"message_id":"1","application_properties":{"a":{"string_b64":"/w=="}},"body":{}}`, "send")
+	code, _, stderr := execute(t, environOf(settings),
+		`{"message_id":"1","application_properties":{"a":{"string_b64":"/w=="}},"body":{}}`, "send")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, "the SDK failed")
 	require.Contains(t, stderr, "not UTF-8")
@@ -103,23 +117,27 @@ func TestSend_EncodingErrorIsNotANetworkError(t *testing.T) {
 
 func TestConnect_ExplainsMissingCredential(t *testing.T) {
 	t.Parallel()
-	err := noToken{errors.New("DefaultAzureCredential: failed to acquire a token.\nAttempted credentials:\n\tAzureCLICredential: az is not installed")}
+	err := noToken{
+		errors.New("DefaultAzureCredential: failed to acquire a token.\nAttempted " +
+			"credentials:\n\tAzureCLICredential: az is not installed"),
+	}
 	r := checkReport{config: config{namespace: "shop.servicebus.windows.net"}}
 	r.addQueueError(fmt.Errorf("put-token: %w", err))
 	f := r.Findings[0]
 	require.Contains(t, f.Text, "az is not installed")
 	require.Contains(t, f.Text, "shop.servicebus.windows.net: cannot acquire a token")
+
 	for _, word := range []string{"az login", "AZURE_CLIENT_ID", "AZURE_TOKEN_CREDENTIALS"} {
 		require.Contains(t, f.Fix, word)
 	}
 }
 
-// noToken is an error of a credential, by the marker of the SDKs.
+// noToken has the method by which the SDKs recognise credential errors.
 type noToken struct{ error }
 
 func (noToken) NonRetriable() {}
 
-// TestConnect_QuotesServiceErrors covers every command that a person sits before.
+// Covers every interactive command.
 func TestConnect_QuotesServiceErrors(t *testing.T) {
 	t.Parallel()
 	const firewall = "Ip has been prevented to connect to the endpoint."
@@ -130,12 +148,24 @@ func TestConnect_QuotesServiceErrors(t *testing.T) {
 		want   []string
 		refuse []string
 	}{
-		{"a firewall at the token", fault.On("servicebus.put-token").Always().Before(response(fault.Reply(401, 0), firewall)),
-			[]string{firewall, "firewall", "private endpoint", "role"}, []string{"cannot be reached"}},
-		{"a firewall at the link", fault.On("servicebus.attach").Always().Before(response(fault.Reject("amqp:unauthorized-access"), firewall)),
-			[]string{firewall, "firewall", "private endpoint", "role"}, []string{"cannot be reached"}},
-		{"an error of the broker's own", fault.On("servicebus.attach").Always().Before(response(fault.Reject("amqp:internal-error"), "The service was unable to process the request; please retry the operation.")),
-			[]string{"answers", "amqp:internal-error", "unable to process the request", "health"}, []string{"cannot be reached", "Check the address, firewall"}},
+		{
+			"firewall rejects put-token",
+			fault.On("servicebus.put-token").Always().Before(response(fault.Reply(401, 0), firewall)),
+			[]string{firewall, "firewall", "private endpoint", "role"}, []string{"cannot be reached"},
+		},
+		{
+			"firewall rejects attach",
+			fault.On("servicebus.attach").Always().Before(response(fault.Reject("amqp:unauthorized-access"), firewall)),
+			[]string{firewall, "firewall", "private endpoint", "role"}, []string{"cannot be reached"},
+		},
+		{
+			"internal broker error",
+			fault.On("servicebus.attach").Always().Before(response(fault.Reject("amqp:internal-error"),
+				"The service was unable to process the request; please retry the operation.")),
+			[]string{
+				"closed the connection", "amqp:internal-error", "unable to process the request", "health",
+			}, []string{"cannot be reached", "Check the address, firewall"},
+		},
 	} {
 		for _, command := range [][]string{{"check"}, {"send"}, {"deadletter", "list"}} {
 			t.Run(tt.name+" "+command[0], func(t *testing.T) {
@@ -143,6 +173,7 @@ func TestConnect_QuotesServiceErrors(t *testing.T) {
 				_, settings := serve(t, testenv.Options{Faults: fault.Script(tt.rule)})
 				code, stdout, stderr := execute(t, environOf(settings), `{"message_id":"1","body":{}}`, command...)
 				require.NotEqual(t, exitOK, code)
+
 				for _, word := range tt.want {
 					require.Contains(t, stdout+stderr, word)
 				}

@@ -67,6 +67,7 @@ func TestWebSockets_CommandsWorkThroughAProxy(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("SSL_CERT_FILE is needed to trust the test certificate")
 	}
+
 	t.Parallel()
 	d := newDeployment(t)
 
@@ -86,7 +87,10 @@ func TestWebSockets_CommandsWorkThroughAProxy(t *testing.T) {
 	// The services' advertised port is vacant, so only the proxy can reach them.
 	_, port, _ := net.SplitHostPort(vacantAddress(t))
 	bus, store := "bus.localhost:"+port, "store.localhost:"+port
-	proxy := tunnel(t, map[string]string{bus: serveTLS(d.Services.Broker.Handler()), store: serveTLS(d.Services.Account)})
+	proxy := tunnel(t, map[string]string{
+		bus:   serveTLS(d.Services.Broker.Handler()),
+		store: serveTLS(d.Services.Account),
+	})
 
 	command := func(password, line string) *exec.Cmd {
 		c := exec.CommandContext(t.Context(), os.Args[0], strings.Fields(line)...)
@@ -96,12 +100,15 @@ func TestWebSockets_CommandsWorkThroughAProxy(t *testing.T) {
 			"HTTPS_PROXY=http://ops:"+password+"@"+proxy.Listener.Addr().String(),
 			"WORKER_ALLOW_KEYS=true", "WORKER_HEALTH_ADDRESS=off", "WORKER_DESTINATIONS=orders",
 			"COSMOS_ENDPOINT=https://"+store, "SERVICEBUS_TRANSPORT=websockets",
-			"SERVICEBUS_CONNECTION_STRING="+strings.Replace(d.Services.Broker.ConnectionString(bus), "Emulator=true", "Emulator=false", 1))
+			"SERVICEBUS_CONNECTION_STRING="+
+				strings.Replace(d.Services.Broker.ConnectionString(bus), "Emulator=true", "Emulator=false", 1))
 		return c
 	}
 
 	d.expire("m2", orderBody)
-	for _, line := range []string{"send", "check --peek 1", "deadletter reprocess 1 --reason=t", "get m2", "outbox list"} {
+	for _, line := range []string{
+		"send", "check --peek 1", "deadletter reprocess 1 --reason=t", "get m2", "outbox list",
+	} {
 		output, err := command("right", line).CombinedOutput()
 		require.NoError(t, err, "%s: %s", line, output)
 	}
@@ -136,6 +143,7 @@ func TestWebSockets_ConnectionStringSelectsTheTransport(t *testing.T) {
 		Stdout:  &output,
 		Stderr:  &output,
 	})
+
 	require.Zero(t, code, output.String())
 
 	counts, err := broker.Counts("orders")
@@ -167,6 +175,7 @@ func TestCredential_TokenInAnErrorIsNotLogged(t *testing.T) {
 		Stdout:  &logs,
 		Stderr:  &logs,
 	}
+
 	ended := make(chan int, 1)
 	go func() { ended <- app.Run(ctx, p, process) }()
 

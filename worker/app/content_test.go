@@ -73,6 +73,7 @@ func TestContent_AnyBodySurvivesReview(t *testing.T) {
 				for i := range bodies {
 					sequence := strconv.Itoa(i + 1)
 					require.Contains(t, env.Run(fixed, "deadletter", "show", sequence, "-o", "json"), "never-applied")
+
 					env.Run(fixed, "deadletter", action, sequence, "--reason", "handler fixed")
 				}
 

@@ -14,9 +14,10 @@ import (
 	"github.com/orderworker/orderworker/testenv"
 )
 
-func (d *desk) status(key string, flags ...string) (int, deadletter.Trace) {
+func (d *cliFixture) status(key string, flags ...string) (int, deadletter.Trace) {
 	d.t.Helper()
-	code, stdout, stderr := execute(d.t, environOf(d.settings), "", append([]string{"get", key, "-o", "json"}, flags...)...)
+	code, stdout, stderr := execute(d.t, environOf(d.settings), "",
+		append([]string{"get", key, "-o", "json"}, flags...)...)
 
 	var trace deadletter.Trace
 	require.NoError(d.t, json.Unmarshal([]byte(stdout), &trace), stderr)
@@ -25,7 +26,7 @@ func (d *desk) status(key string, flags ...string) (int, deadletter.Trace) {
 
 func TestGet_FollowsDiscardAndRestore(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	expect := func(wantCode int, want deadletter.Stage) {
 		t.Helper()
 		code, trace := d.status("m2")
@@ -61,7 +62,7 @@ func TestGet_FollowsDiscardAndRestore(t *testing.T) {
 
 func TestEdit_ResolvesTheOriginal(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 
 	code, stdout, stderr := d.runWith("\ufeff{\"amount\":2}\r\n", "edit", "2", "--body-file", "-", "--reason", "x")
 	require.Equal(t, exitOK, code, stderr)
@@ -70,27 +71,28 @@ func TestEdit_ResolvesTheOriginal(t *testing.T) {
 	code, stdout, _ = d.run("edit", "3", "--message-id", "m3-b", "--reason", "x")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stdout, "such as a second order")
-	require.Equal(t, 3, dead(t, d.env))
+	require.Equal(t, 3, countDeadLetters(t, d.env))
 }
 
 func TestImport_ResolvesEditedOriginals(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	d.bury("m5", `{"amount":oops}`)
+	d := newCLIFixture(t)
+	d.deadLetter("m5", `{"amount":oops}`)
 	lines := strings.Replace(d.ok("export", "2", "5"), "oops", "5", 1)
 
-	code, _, stderr := d.runWith(lines, "import", "-", "--execute", "--reason", "x", "--rate", "100", "--keep-originals")
+	code, _, stderr := d.runWith(lines, "import", "-", "--execute", "--reason", "x", "--rate", "100",
+		"--keep-originals")
 	require.Equal(t, exitOK, code, stderr)
-	require.Equal(t, 5, dead(t, d.env))
+	require.Equal(t, 5, countDeadLetters(t, d.env))
 
 	_, stdout, _ := d.runWith(lines, "import", "-", "--execute", "--reason", "x")
 	require.Contains(t, stdout, "5  m5  the original was archived and removed")
-	require.Equal(t, 4, dead(t, d.env))
+	require.Equal(t, 4, countDeadLetters(t, d.env))
 }
 
 func TestList_FiltersAndGroupsByTime(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 
 	require.Regexp(t, `4 .* under an hour`, d.ok("list", "--group", "age", "--before", "2999-01-01T00:00:00Z"))
 	require.Contains(t, d.ok("list", "--before", "2001-01-01", "--older-than", "0s"), "none of 4")
@@ -102,11 +104,12 @@ func TestList_FiltersAndGroupsByTime(t *testing.T) {
 func TestJournal_KeepsLargeSequenceNumbersAndBodies(t *testing.T) {
 	t.Parallel()
 	_, settings := serve(t, testenv.Options{})
-	cfg, err := settle(t, environOf(settings))
+	cfg, err := loadConfig(t, environOf(settings))
 	require.NoError(t, err)
 	store, err := cfg.openStore(t.Context(), noopTelemetry())
 	require.NoError(t, err)
 	defer store.Close()
+
 	journal := cosmosJournal{store.Journal()}
 
 	const first = 66 << 48
@@ -115,7 +118,11 @@ func TestJournal_KeepsLargeSequenceNumbersAndBodies(t *testing.T) {
 		e := deadletter.Entry{ID: id, ActionID: id, At: time.Now(), PlanStep: deadletter.PlanStep{Sequence: first + n}}
 		require.NoError(t, journal.Append(t.Context(), e))
 	}
-	found, _, err := deadletter.Actions(t.Context(), journal, deadletter.Query{From: time.Now().Add(-time.Hour), Sequence: first + 1})
+
+	found, _, err := deadletter.Actions(t.Context(), journal, deadletter.Query{
+		From:     time.Now().Add(-time.Hour),
+		Sequence: first + 1,
+	})
 	require.NoError(t, err)
 	require.Len(t, found, 1)
 	require.EqualValues(t, first+1, found[0].Sequence)

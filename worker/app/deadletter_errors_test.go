@@ -20,18 +20,18 @@ import (
 
 func TestDeadletter_LocalErrorIsNotBrokerError(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()
 
 	missing := d.file("missing") + "/file"
 	for name, args := range map[string][]string{
-		"a plan for no folder":    {"plan", "--file", missing},
-		"an export to no folder":  {"export", "--file", missing},
-		"an archive in no folder": {"discard", "1", "--reason", "x", "--archive", missing},
-		"a page on a port in use": {"serve", "--address", l.Addr().String()},
-		"a page on no port":       {"serve", "--address", "127.0.0.1:99999"},
+		"plan in missing directory":    {"plan", "--file", missing},
+		"export to missing directory":  {"export", "--file", missing},
+		"archive in missing directory": {"discard", "1", "--reason", "x", "--archive", missing},
+		"UI port in use":               {"serve", "--address", l.Addr().String()},
+		"UI port out of range":         {"serve", "--address", "127.0.0.1:99999"},
 	} {
 		code, _, stderr := d.run(args...)
 		require.Equal(t, exitFailure, code, "%s: %s", name, stderr)
@@ -39,7 +39,7 @@ func TestDeadletter_LocalErrorIsNotBrokerError(t *testing.T) {
 		require.NotContains(t, stderr, "devenv", name)
 	}
 
-	require.Equal(t, 4, dead(t, d.env), "nothing was removed")
+	require.Equal(t, 4, countDeadLetters(t, d.env), "nothing was removed")
 }
 
 func TestDeadletter_StoreErrorIsNotBrokerError(t *testing.T) {
@@ -53,35 +53,41 @@ func TestDeadletter_StoreErrorIsNotBrokerError(t *testing.T) {
 func TestDeadletter_RejectsOverbroadValues(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		name, says string
-		args       []string
+		name, wantText string
+		args           []string
 	}{
-		{"an empty MessageId of a script", `"--message-id" flag: it is empty`, []string{"plan", "--action", "discard", "--accept-warning", "--message-id", ""}},
-		{"an empty reason", `"--reason" flag: it is empty`, []string{"export", "--reason", ""}},
-		{"an empty verdict", `"--verdict" flag: it is empty`, []string{"list", "--verdict", ""}},
-		{"an empty time", `"--older-than" flag: it is empty`, []string{"list", "--older-than", ""}},
-		{"an empty MessageId of the log", `"--message-id" flag: it is empty`, []string{"log", "--message-id", ""}},
-		{"a time in the future", "is in the future. Use a positive", []string{"list", "--older-than=-5h"}},
-		{"a log of the future", "is in the future", []string{"log", "--since=-5h"}},
-		{"less than one step", `"--max" flag: "-3" is not an integer from 0`, []string{"plan", "--max", "-3"}},
-		{"less than one message", `"--limit" flag: "-1"`, []string{"list", "--limit", "-1"}},
-		{"less than no body", `"--body" flag: "-5"`, []string{"show", "1", "--body", "-5"}},
-		{"less than no failure", `"--max-failures" flag: "-1"`, []string{"apply", "plan", "--max-failures", "-1"}},
-		{"a rate that is no number", "is not a rate", []string{"apply", "plan", "--rate", "nan"}},
-		{"a rate of nearly nothing", "is not a rate", []string{"apply", "plan", "--rate", "1e-300"}},
-		{"a reason as long as a book", "more than 500 characters", []string{"reprocess", "1", "--reason", strings.Repeat("é", 501)}},
-		{"no reason to act", "--reason is missing", []string{"reprocess", "1", "--reason", ""}},
+		{
+			"empty MessageId in plan", `"--message-id" flag: it is empty`,
+			[]string{"plan", "--action", "discard", "--accept-warning", "--message-id", ""},
+		},
+		{"empty reason", `"--reason" flag: it is empty`, []string{"export", "--reason", ""}},
+		{"empty verdict", `"--verdict" flag: it is empty`, []string{"list", "--verdict", ""}},
+		{"empty time", `"--older-than" flag: it is empty`, []string{"list", "--older-than", ""}},
+		{"empty MessageId in log", `"--message-id" flag: it is empty`, []string{"log", "--message-id", ""}},
+		{"time in the future", "is in the future. Use a positive", []string{"list", "--older-than=-5h"}},
+		{"negative since", "is in the future", []string{"log", "--since=-5h"}},
+		{"negative max", `"--max" flag: "-3" is not an integer from 0`, []string{"plan", "--max", "-3"}},
+		{"negative limit", `"--limit" flag: "-1"`, []string{"list", "--limit", "-1"}},
+		{"negative body size", `"--body" flag: "-5"`, []string{"show", "1", "--body", "-5"}},
+		{"negative max failures", `"--max-failures" flag: "-1"`, []string{"apply", "plan", "--max-failures", "-1"}},
+		{"NaN rate", "is not a rate", []string{"apply", "plan", "--rate", "nan"}},
+		{"rate too low", "is not a rate", []string{"apply", "plan", "--rate", "1e-300"}},
+		{
+			"reason too long", "more than 500 characters",
+			[]string{"reprocess", "1", "--reason", strings.Repeat("é", 501)},
+		},
+		{"missing reason", "--reason is missing", []string{"reprocess", "1", "--reason", ""}},
 	} {
 		code, stdout, stderr := execute(t, nil, "", append([]string{"deadletter"}, tt.args...)...)
 		require.Equal(t, exitUsage, code, "%s: %s", tt.name, stderr)
-		require.Contains(t, stderr, tt.says, tt.name)
+		require.Contains(t, stderr, tt.wantText, tt.name)
 		require.Empty(t, stdout, tt.name)
 	}
 }
 
 func TestDeadletterList_FailureIsNotEmpty(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	code, stdout, _ := d.run("list", "-o", "json", "--queue", "nosuch")
 	require.Equal(t, exitFailure, code)
 	require.Empty(t, stdout)
@@ -89,14 +95,15 @@ func TestDeadletterList_FailureIsNotEmpty(t *testing.T) {
 
 func TestDeadletterImport_WaitsForStore(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	d.env.Faults.Add(plans.On("cosmosdb.create").Times(6).Before(plans.Reply(503, 0)))
-	code, stdout, stderr := d.runWith(`{"message_id":"i1","body":{"amount":2}}`+"\n", "import", "-", "--execute", "--reason", "ticket 9")
+	code, stdout, stderr := d.runWith(`{"message_id":"i1","body":{"amount":2}}`+"\n", "import", "-", "--execute",
+		"--reason", "ticket 9")
 	require.Equal(t, exitOK, code, stderr)
 	require.Equal(t, "0  i1  reprocess: applied (it was never-applied)\n", stdout)
 }
 
-// It is not parallel, since every test that waits for a signal would get this one.
+// Not parallel: the signal would reach every test that listens for one.
 func TestDeadletterExport_RemovesPartialFile(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "plan.jsonl")
 	ctx, release := interruptible(t.Context())
@@ -126,61 +133,76 @@ func TestMeter_FitsOneLine(t *testing.T) {
 
 func TestMeter_ShowsPause(t *testing.T) {
 	t.Parallel()
-	line := progressLine(deadletter.Summary{Steps: 3, Counts: map[deadletter.Result]int{deadletter.Applied: 2}, Paused: "the store cannot be used now"})
+	line := progressLine(deadletter.Summary{
+		Steps:  3,
+		Counts: map[deadletter.Result]int{deadletter.Applied: 2},
+		Paused: "the store cannot be used now",
+	})
 	require.Equal(t, "2 of 3, 2 applied, the store cannot be used now", line)
 }
 
 func TestDeadletterList_ExplainsStoreError(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	code, table, _ := d.run("list", "--container", "nosuch")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, table, "4 dead letters: 1 unreadable, 3 undecided\nundecided because: ")
 	require.Contains(t, table, "404")
 	require.NotContains(t, d.ok("list"), "because")
+
 	_, table, _ = d.run("list", "--container", "nosuch", "--verdict", "conflict")
-	require.Contains(t, table, "3 dead letters: 3 undecided", "each may be one")
+	require.Contains(t, table, "3 dead letters: 3 undecided", "undecided messages match any verdict")
 	code, _, stderr := d.run("plan", "--container", "nosuch", "--file", d.file("plan.jsonl"))
-	require.Equal(t, exitFailure, code, "a script must not take it for a whole plan")
+	require.Equal(t, exitFailure, code, "scripts must be able to detect a partial plan")
 	require.Contains(t, stderr, "3 of 4 are left out because the store could not be read")
 }
 
 func TestDeadletterApply_RejectsOtherScope(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	plan := d.file("plan.jsonl")
 	d.ok("plan", "--file", plan)
-	require.NoError(t, d.env.Account.CreateContainer("orders", cosmosdb.ContainerSpec{ID: "staging", PartitionKey: []string{"/pk"}, DefaultTTL: -1}))
-	for _, other := range []string{"--consumer=billing", "--key=property:id", "--partition=property:id", "--container=staging"} {
+	require.NoError(t, d.env.Account.CreateContainer("orders", cosmosdb.ContainerSpec{
+		ID:           "staging",
+		PartitionKey: []string{"/pk"},
+		DefaultTTL:   -1,
+	}))
+
+	for _, other := range []string{
+		"--consumer=billing", "--key=property:id", "--partition=property:id", "--container=staging",
+	} {
 		code, _, stderr := d.run("apply", plan, other, "--execute", "--reason", "x")
 		require.Equal(t, exitUsage, code, other)
 		require.Contains(t, stderr, "a second time", other)
 	}
 
 	code, _, stderr := d.run("apply", plan, "--forwarded")
-	require.Equal(t, exitUsage, code, "there they would look gone")
+	require.Equal(t, exitUsage, code, "every message would appear to be gone")
 	require.Contains(t, stderr, "without --forwarded")
 	was := d.settings["SERVICEBUS_CONNECTION_STRING"]
 	d.settings["SERVICEBUS_CONNECTION_STRING"] = strings.Replace(was, "127.0.0.1", "localhost", 1)
 	code, _, stderr = d.run("apply", plan)
-	require.Equal(t, exitUsage, code, "and in another namespace")
+	require.Equal(t, exitUsage, code, "different namespace")
 	require.Contains(t, stderr, `(now "localhost")`)
+
 	d.settings["SERVICEBUS_CONNECTION_STRING"] = was
-	require.Equal(t, 4, dead(t, d.env))
+	require.Equal(t, 4, countDeadLetters(t, d.env))
 	d.ok("apply", plan, "--cosmos-endpoint", d.settings["COSMOS_ENDPOINT"]+"/")
 }
 
 func TestDeadletterApply_ReportsSkippedSteps(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	plan := d.file("plan.jsonl")
 	d.ok("plan", "--file", plan)
-	code, _, stderr := d.runWith(`{"message_id":"m2","body":{"amount":2}}`+"\n", "import", "-", "--execute", "--reason", "another version")
+	code, _, stderr := d.runWith(`{"message_id":"m2","body":{"amount":2}}`+"\n", "import", "-", "--execute", "--reason",
+		"another version")
 	require.Equal(t, exitOK, code, stderr)
-	require.Contains(t, d.ok("apply", plan), "skipped", "saying so is no failure")
+	require.Contains(t, d.ok("apply", plan), "skipped", "a skip does not fail a dry run")
+
 	code, stdout, stderr := d.run("apply", plan, "--execute", "--reason", "ticket 8")
 	require.Equal(t, exitFailure, code)
 	require.Regexp(t, `1 +discarded\n1 +skipped`, stdout)
 	require.Contains(t, stderr, "1 of 2 not done")
-	require.Equal(t, 3, dead(t, d.env))
+	require.Equal(t, 3, countDeadLetters(t, d.env))
 }

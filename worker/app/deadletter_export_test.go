@@ -14,10 +14,11 @@ import (
 
 func TestArchiveFile_KeepsDiscards(t *testing.T) {
 	t.Chdir(t.TempDir())
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	d.archives = true
 	code, _, stderr := d.run("discard", "3", "--reason", "agreed", "--accept-warning")
 	require.Equal(t, exitOK, code, stderr)
+
 	names, err := filepath.Glob("discarded-orderworker-*.jsonl")
 	require.NoError(t, err)
 	require.Len(t, names, 1)
@@ -25,6 +26,7 @@ func TestArchiveFile_KeepsDiscards(t *testing.T) {
 	info, err := os.Stat(names[0])
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), info.Mode())
+
 	text, err := os.ReadFile(names[0])
 	require.NoError(t, err)
 	require.Contains(t, string(text), `"message_id":"m3"`)
@@ -35,7 +37,7 @@ func TestArchiveFile_KeepsDiscards(t *testing.T) {
 	require.Equal(t, exitOK, code, stderr)
 	text, err = os.ReadFile(names[0])
 	require.NoError(t, err)
-	require.Equal(t, 2, bytes.Count(text, []byte("\n")), "it is appended, and what is reprocessed is no discard")
+	require.Equal(t, 2, bytes.Count(text, []byte("\n")), "discards are appended; reprocessed messages are not")
 	require.Contains(t, string(text), `"message_id":"m1"`)
 
 	code, _, stderr = d.run("discard", "4", "--reason", "agreed", "--accept-warning", "--no-archive")
@@ -61,15 +63,17 @@ func TestArchiveFile_SharedByTwoRuns(t *testing.T) {
 	require.NoError(t, b.keep(message(2)))
 	writable, broken := a.file, errorOnWrite(t, name)
 	a.file = broken
-	require.Error(t, a.keep(message(3)), "the disk takes no more")
+	require.Error(t, a.keep(message(3)), "the file is not writable")
+
 	a.file = writable
 	var status bytes.Buffer
 	require.NoError(t, a.close(system{Process: Process{Stderr: &status}}, config{}))
-	require.Equal(t, 1, a.kept, "what could not be kept is not counted")
+	require.Equal(t, 1, a.kept, "a failed write is not counted")
 	require.Contains(t, status.String(), name)
 	require.NoError(t, b.keep(message(4)))
 	require.NoError(t, b.close(system{Process: Process{Stderr: &status}}, config{}))
 	require.Equal(t, 2, b.kept)
+
 	text, err := os.ReadFile(name)
 	require.NoError(t, err)
 	require.Regexp(t, `(?s)^before\n[^\n]*"m1"[^\n]*\n[^\n]*"m2"[^\n]*\n[^\n]*"m4"[^\n]*\n$`, string(text))
@@ -116,7 +120,7 @@ func TestArchiveFile_RemovesPartialLine(t *testing.T) {
 
 func TestArchiveFile_AppendsAfterPartialLine(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	name := d.file("kept.jsonl")
 	require.NoError(t, os.WriteFile(name, []byte(`{"message_id":"of a run that was kil`), 0o600))
 	d.ok("discard", "1", "--reason", "x", "--accept-warning", "--archive", name)

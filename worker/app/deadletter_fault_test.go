@@ -15,13 +15,14 @@ import (
 func TestDeadletterApply_SurvivesFaults(t *testing.T) {
 	simulation.Long(t)
 	if testing.Short() {
-		t.Skip("every fault costs some seconds of waiting")
+		t.Skip("each fault waits for several seconds")
 	}
 
 	t.Parallel()
 	faults := map[string]*plans.Rule{}
 	for _, op := range []string{
-		history.Connect, history.PutToken, history.Attach, history.Peek, history.Lock, history.Complete, history.Abandon,
+		history.Connect, history.PutToken, history.Attach, history.Peek, history.Lock, history.Complete,
+		history.Abandon,
 		history.ReadDocument, history.CreateDocument, history.ExecuteBatch, history.QueryDocuments,
 	} {
 		for _, nth := range []int{1, 2, 3} {
@@ -38,7 +39,7 @@ func TestDeadletterApply_SurvivesFaults(t *testing.T) {
 	for name, rule := range faults {
 		t.Run(strings.ReplaceAll(name, ".", " "), func(t *testing.T) {
 			t.Parallel()
-			d := newDesk(t)
+			d := newCLIFixture(t)
 			plan := d.file("plan.jsonl")
 			d.ok("plan", "--file", plan)
 			d.env.Faults.Add(rule)
@@ -46,13 +47,14 @@ func TestDeadletterApply_SurvivesFaults(t *testing.T) {
 			for range 4 {
 				var stdout, stderr string
 				code, stdout, stderr = d.run("apply", plan, "--execute", "--reason", "ticket 9")
-				if log += stdout + stderr; code == exitOK && dead(t, d.env) == 2 {
+				log += stdout + stderr
+				if code == exitOK && countDeadLetters(t, d.env) == 2 {
 					break
 				}
 			}
 
 			require.Equal(t, exitOK, code, log)
-			require.Equal(t, 2, dead(t, d.env), log)
+			require.Equal(t, 2, countDeadLetters(t, d.env), log)
 			require.Contains(t, d.env.Stored(), "m2~part.line-2")
 			require.NoError(t, history.Check(d.env.History.Events(), d.env.Expect()))
 		})
@@ -61,7 +63,7 @@ func TestDeadletterApply_SurvivesFaults(t *testing.T) {
 
 func TestDeadletterApply_ExplainsBrokerOutageOnce(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	plan := d.file("plan.jsonl")
 	d.ok("plan", "--file", plan)
 	d.env.Faults.Add(plans.On(history.Connect).Always().Before(plans.DropReply()))

@@ -18,12 +18,13 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// buried starts an environment with n dead letters of 1 KB that were never applied: they expired.
-func buried(t *testing.T, n int) (*testenv.Env, map[string]string) {
+// serveDeadLetters starts an environment with n expired, unapplied dead letters of 1 KB.
+func serveDeadLetters(t *testing.T, n int) (*testenv.Env, map[string]string) {
 	t.Helper()
 	env, settings := serve(t, testenv.Options{
 		History: history.NewBounded(1000), Adjust: func(q *servicebus.Queue) {
-			q.RequiresDuplicateDetection, q.DeadLetteringOnMessageExpiration = false, true
+			q.RequiresDuplicateDetection = false
+			q.DeadLetteringOnMessageExpiration = true
 		},
 	})
 
@@ -32,21 +33,23 @@ func buried(t *testing.T, n int) (*testenv.Env, map[string]string) {
 	filler := fmt.Sprintf("%01000d", 0)
 	for i := range n {
 		_, err := env.Broker.Send("orders", servicebus.Message{
-			Header: &servicebus.Header{TTL: &ttl}, Properties: &servicebus.Properties{MessageID: fmt.Sprint("m", i)}, BodyKind: servicebus.BodyData,
-			Data: [][]byte{fmt.Appendf(nil, `{"orderId":"%d","filler":"%s"}`, i, filler)},
+			Header:     &servicebus.Header{TTL: &ttl},
+			Properties: &servicebus.Properties{MessageID: fmt.Sprint("m", i)},
+			BodyKind:   servicebus.BodyData,
+			Data:       [][]byte{fmt.Appendf(nil, `{"orderId":"%d","filler":"%s"}`, i, filler)},
 		})
 		require.NoError(t, err)
 	}
 
-	for dead(t, env) < n {
+	for countDeadLetters(t, env) < n {
 		require.NoError(t, t.Context().Err())
 	}
 
 	return env, settings
 }
 
-// dead counts the dead letters.
-func dead(t *testing.T, env *testenv.Env) int {
+// countDeadLetters counts the dead letters.
+func countDeadLetters(t *testing.T, env *testenv.Env) int {
 	t.Helper()
 	c, err := env.Broker.Counts("orders/$DeadLetterQueue")
 	require.NoError(t, err)
@@ -61,10 +64,12 @@ func TestDeadletterList_TenThousand(t *testing.T) {
 	}
 
 	const n = 10_000
-	_, settings := buried(t, n)
+	_, settings := serveDeadLetters(t, n)
 	started := time.Now()
-	code, stdout, stderr := execute(t, environOf(settings), "", "deadletter", "list", "--group", "verdict", "-o", "json")
+	code, stdout, stderr := execute(t, environOf(settings), "", "deadletter", "list", "--group", "verdict", "-o",
+		"json")
 	require.Equal(t, exitOK, code, stderr)
+
 	var groups []deadletter.Group
 	require.NoError(t, json.Unmarshal([]byte(stdout), &groups))
 	require.Len(t, groups, 1)
@@ -86,17 +91,20 @@ func TestDeadletterApply_LargePlan(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	env, settings := buried(t, n)
+	env, settings := serveDeadLetters(t, n)
 	plan := filepath.Join(t.TempDir(), "plan.jsonl")
 	started := time.Now()
 	code, _, stderr := execute(t, environOf(settings), "", "deadletter", "plan", "--file", plan)
 	require.Equal(t, exitOK, code, stderr)
+
 	t.Logf("planned %d in %s", n, time.Since(started).Round(time.Millisecond))
 	started = time.Now()
-	code, stdout, stderr := execute(t, environOf(settings), "", "deadletter", "apply", plan, "--execute", "--reason", "scale", "--rate", "0", "--canary", "1,5,20,100,1000", "--concurrency", "64")
+	code, stdout, stderr := execute(t, environOf(settings), "", "deadletter", "apply", plan, "--execute", "--reason",
+		"scale", "--rate", "0", "--canary", "1,5,20,100,1000", "--concurrency", "64")
 	require.Equal(t, exitOK, code, stderr)
+
 	t.Logf("applied %d in %s\n%s", n, time.Since(started).Round(time.Millisecond), stdout)
-	require.Zero(t, dead(t, env))
+	require.Zero(t, countDeadLetters(t, env))
 	require.Len(t, env.Account.Documents(env.Database, env.Container), 4*n,
 		"an order, an archive and two journal entries for each")
 }

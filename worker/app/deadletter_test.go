@@ -24,8 +24,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// desk runs operator commands against an environment with dead letters.
-type desk struct {
+// cliFixture runs operator commands against an environment with dead letters.
+type cliFixture struct {
 	t        *testing.T
 	env      *testenv.Env
 	settings map[string]string
@@ -36,54 +36,61 @@ type desk struct {
 // hostileText contains terminal control sequences.
 const hostileText = "\x1b[2J\x1b]0;owned\x07\u202egnp.exe\u009b2J\x7f\U000e0041"
 
-// newDesk buries four messages: 1 was applied, 2 was not, 3 is a conflict, and 4 cannot be read and
-// is hostile.
-func newDesk(t *testing.T) *desk {
+// newCLIFixture creates four dead letters: 1 is applied, 2 is not, 3 is a conflict, and 4 is
+// unreadable and contains control sequences.
+func newCLIFixture(t *testing.T) *cliFixture {
 	t.Helper()
 	env, settings := serve(t, testenv.Options{Adjust: func(q *servicebus.Queue) {
-		q.RequiresDuplicateDetection, q.DeadLetteringOnMessageExpiration, q.LockDuration = false, true, 5*time.Second
+		q.RequiresDuplicateDetection = false
+		q.DeadLetteringOnMessageExpiration = true
+		q.LockDuration = 5 * time.Second
 	}})
+
 	settings["WORKER_DUPLICATE_DETECTION_WINDOW"], settings["WORKER_LOCK_DURATION"] = "0s", "5s"
-	d := &desk{t: t, env: env, settings: settings}
-	stored := `{"message_id":"m1","body":{"amount":40}}` + "\n" + `{"message_id":"m3","body":{"amount":40,"note":"a"}}` + "\n"
+	d := &cliFixture{t: t, env: env, settings: settings}
+	stored := `{"message_id":"m1","body":{"amount":40}}` + "\n" +
+		`{"message_id":"m3","body":{"amount":40,"note":"a"}}` + "\n"
 	code, _, stderr := d.runWith(stored, "import", "-", "--execute", "--reason", "set up")
 	require.Equal(t, exitOK, code, stderr)
-	d.bury("m1", `{"amount":4e1}`)
-	d.bury("m2", `{"amount":1,"lines":[{"sku":"a"},{"sku":"b"}]}`)
-	d.bury("m3", `{"amount":50}`)
-	d.bury(hostileText, "no json "+hostileText)
+
+	d.deadLetter("m1", `{"amount":4e1}`)
+	d.deadLetter("m2", `{"amount":1,"lines":[{"sku":"a"},{"sku":"b"}]}`)
+	d.deadLetter("m3", `{"amount":50}`)
+	d.deadLetter(hostileText, "no json "+hostileText)
 	return d
 }
 
-// bury sends a message that has expired already.
-func (d *desk) bury(id, body string) {
+// deadLetter dead-letters a message by sending it already expired.
+func (d *cliFixture) deadLetter(id, body string) {
 	d.t.Helper()
-	d.buryWith(servicebus.Properties{MessageID: id}, body)
+	d.deadLetterWith(servicebus.Properties{MessageID: id}, body)
 }
 
-func (d *desk) buryWith(p servicebus.Properties, body string) {
+func (d *cliFixture) deadLetterWith(p servicebus.Properties, body string) {
 	d.t.Helper()
-	d.buryMessage(servicebus.Message{Properties: &p}, body)
+	d.deadLetterMessage(servicebus.Message{Properties: &p}, body)
 }
 
-func (d *desk) buryMessage(m servicebus.Message, body string) {
+func (d *cliFixture) deadLetterMessage(m servicebus.Message, body string) {
 	d.t.Helper()
-	before := dead(d.t, d.env)
+	before := countDeadLetters(d.t, d.env)
 	ttl := uint32(1)
-	m.Header, m.BodyKind, m.Data = &servicebus.Header{TTL: &ttl}, servicebus.BodyData, [][]byte{[]byte(body)}
+	m.Header = &servicebus.Header{TTL: &ttl}
+	m.BodyKind = servicebus.BodyData
+	m.Data = [][]byte{[]byte(body)}
 	_, err := d.env.Broker.Send("orders", m)
 	require.NoError(d.t, err)
-	for dead(d.t, d.env) == before {
+	for countDeadLetters(d.t, d.env) == before {
 		require.NoError(d.t, d.t.Context().Err())
 	}
 }
 
-func (d *desk) run(args ...string) (code int, stdout, stderr string) {
+func (d *cliFixture) run(args ...string) (code int, stdout, stderr string) {
 	d.t.Helper()
 	return d.runWith("", args...)
 }
 
-func (d *desk) runWith(stdin string, args ...string) (code int, stdout, stderr string) {
+func (d *cliFixture) runWith(stdin string, args ...string) (code int, stdout, stderr string) {
 	d.t.Helper()
 	discards := args[0] == "discard" || args[0] == "apply"
 	if discards && !slices.Contains(args, "--archive") && !slices.Contains(args, "--no-archive") && !d.archives {
@@ -92,18 +99,18 @@ func (d *desk) runWith(stdin string, args ...string) (code int, stdout, stderr s
 	return execute(d.t, environOf(d.settings), stdin, append([]string{"deadletter"}, args...)...)
 }
 
-func (d *desk) ok(args ...string) string {
+func (d *cliFixture) ok(args ...string) string {
 	d.t.Helper()
 	code, stdout, stderr := d.run(args...)
 	require.Equal(d.t, exitOK, code, "%s\n%s", stdout, stderr)
 	return stdout
 }
 
-func (d *desk) file(name string) string { return filepath.Join(d.t.TempDir(), name) }
+func (d *cliFixture) file(name string) string { return filepath.Join(d.t.TempDir(), name) }
 
 func TestDeadletterList_OutputFormats(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	table := d.ok("list")
 	lines := strings.Split(strings.TrimSpace(table), "\n")
 	require.Len(t, lines, 6)
@@ -114,7 +121,8 @@ func TestDeadletterList_OutputFormats(t *testing.T) {
 	require.Equal(t, "4 dead letters: 1 never-applied, 1 already-applied, 1 conflict, 1 unreadable", lines[5])
 
 	var messages []messageJSON
-	require.NoError(t, json.Unmarshal([]byte(d.ok("list", "-o", "json", "--verdict", "conflict,never-applied")), &messages))
+	require.NoError(t,
+		json.Unmarshal([]byte(d.ok("list", "-o", "json", "--verdict", "conflict,never-applied")), &messages))
 	require.Len(t, messages, 2)
 	require.Equal(t, deadletter.NeverApplied, messages[0].Verdict)
 	require.Equal(t, "m2", messages[0].DocumentID)
@@ -124,16 +132,16 @@ func TestDeadletterList_OutputFormats(t *testing.T) {
 	require.Equal(t, "TTLExpiredException", groups[0].Name)
 	require.Equal(t, 4, groups[0].Count)
 
-	d.bury(`=HYPERLINK("http://evil")`, `{}`)
+	d.deadLetter(`=HYPERLINK("http://evil")`, `{}`)
 	rows, err := csv.NewReader(strings.NewReader(d.ok("list", "-o", "csv"))).ReadAll()
 	require.NoError(t, err)
 	require.Equal(t, `'=HYPERLINK("http://evil")`, rows[5][1])
-	require.Equal(t, 5, dead(t, d.env), "looking touches nothing")
+	require.Equal(t, 5, countDeadLetters(t, d.env), "listing is read-only")
 }
 
 func TestDeadletterList_EmptyJSON(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	require.Equal(t, "[]\n", d.ok("list", "-o", "json", "--message-id", "nosuch"))
 	_, _, stderr := d.run("list", "-o", "yaml")
 	require.Contains(t, stderr, "not one of table, json, csv")
@@ -142,19 +150,26 @@ func TestDeadletterList_EmptyJSON(t *testing.T) {
 
 func TestDeadletter_EscapesTerminalControls(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	for _, args := range [][]string{{"list"}, {"show", "4"}, {"list", "--group", "reason"}, {"discard", "4", "--reason", "x"}, {"plan"}, {"log"}, {"export", "4"}, {"list", "-o", "json"}, {"show", "4", "-o", "json"}, {"log", "-o", "json"}, {"list", "-o", "csv"}} {
+	d := newCLIFixture(t)
+	for _, args := range [][]string{
+		{"list"}, {"show", "4"}, {"list", "--group", "reason"}, {"discard", "4", "--reason", "x"}, {"plan"}, {"log"},
+		{"export", "4"}, {"list", "-o", "json"}, {"show", "4", "-o", "json"}, {"log", "-o", "json"},
+		{"list", "-o", "csv"},
+	} {
 		_, stdout, stderr := d.run(args...)
 		require.NotRegexp(t, `[\x00-\x08\x0b-\x1f\x7f-\x{9f}]|\p{Cf}`, stdout+stderr, "%v", args)
 	}
 	require.Contains(t, d.ok("show", "4"), `\x1b[2J`)
-	require.NotContains(t, d.ok("show", "4"), "forwarded from", "it lies where it was dead-lettered")
+	require.NotContains(t, d.ok("show", "4"), "forwarded from", "the message was not forwarded")
 }
 
 func TestDeadletterShow_ExplainsActions(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	for _, want := range []string{"never-applied", "was not applied", "reprocess: Runs the handler", "resubmit is unavailable: Its time to live", "Warning: This message was never applied"} {
+	d := newCLIFixture(t)
+	for _, want := range []string{
+		"never-applied", "was not applied", "reprocess: Runs the handler", "resubmit is unavailable: Its time to live",
+		"Warning: This message was never applied",
+	} {
 		require.Contains(t, d.ok("show", "2"), want)
 	}
 
@@ -163,6 +178,7 @@ func TestDeadletterShow_ExplainsActions(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(d.ok("show", "3", "-o", "json")), &one))
 	require.Len(t, one.Differences, 2)
 	require.Len(t, one.Offers, 4)
+
 	code, _, stderr := d.run("show", "99")
 	require.Equal(t, exitAbsent, code)
 	require.Contains(t, stderr, "no dead letter 99")
@@ -170,21 +186,21 @@ func TestDeadletterShow_ExplainsActions(t *testing.T) {
 
 func TestDeadletterShow_DecodesCompressedBody(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	var compressed bytes.Buffer
 	z := gzip.NewWriter(&compressed)
 	_, err := z.Write([]byte(`{"amount":40}`))
 	require.NoError(t, err)
 	require.NoError(t, z.Close())
 	encoding := servicebus.Symbol("gzip")
-	d.buryWith(servicebus.Properties{MessageID: "m5", ContentEncoding: &encoding}, compressed.String())
+	d.deadLetterWith(servicebus.Properties{MessageID: "m5", ContentEncoding: &encoding}, compressed.String())
 	require.Regexp(t, `Body \(data, \d+ bytes, decoded\)\n  {"amount":40}\n`, d.ok("show", "5"))
 	require.Contains(t, d.ok("show", "5", "--body", "4"), "decoded, truncated)\n  {\"am\n")
 }
 
 func TestDeadletterDiff_ExitCodes(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	for sequence, want := range map[string]int{"1": exitOK, "2": exitAbsent, "3": exitDifferent, "4": exitAbsent} {
 		code, stdout, stderr := d.run("diff", sequence)
 		require.Equal(t, want, code, "%s: %s %s", sequence, stdout, stderr)
@@ -197,76 +213,88 @@ func TestDeadletterDiff_ExitCodes(t *testing.T) {
 
 func TestDeadletter_JournalsReason(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	code, _, stderr := d.run("reprocess", "2")
 	require.Equal(t, exitUsage, code)
 	require.Contains(t, stderr, "--reason")
 	require.Contains(t, d.ok("reprocess", "2", "--reason", "ticket 7", "--dry-run"), "would-act")
-	require.Equal(t, 4, dead(t, d.env))
-	require.Contains(t, d.ok("reprocess", "2", "--reason", "ticket 7", "--actor", "ann"), "2  m2  reprocess: applied (it was never-applied)")
-	require.Equal(t, 3, dead(t, d.env))
-	require.Contains(t, d.env.Stored(), "m2~part.line-2", "the worker's own handler made the lines too")
+	require.Equal(t, 4, countDeadLetters(t, d.env))
+	require.Contains(t, d.ok("reprocess", "2", "--reason", "ticket 7", "--actor", "ann"),
+		"2  m2  reprocess: applied (it was never-applied)")
+	require.Equal(t, 3, countDeadLetters(t, d.env))
+	require.Contains(t, d.env.Stored(), "m2~part.line-2", "the handler also stored the lines")
+
 	code, _, stderr = d.run("reprocess", "2", "--reason", "again")
 	require.Equal(t, exitAbsent, code)
 	require.Contains(t, stderr, "there is no dead letter 2 in orders")
 	code, stdout, stderr := d.run("discard", "1", "2", "--reason", "again")
-	require.Equal(t, exitFailure, code, "one of them is not there")
+	require.Equal(t, exitFailure, code, "one message is missing")
 	require.Contains(t, stdout, "2    discard: gone. The dead letter is no longer")
 	require.Contains(t, stderr, "1 of 2 not done")
-	require.Equal(t, 2, dead(t, d.env))
+	require.Equal(t, 2, countDeadLetters(t, d.env))
 
 	var entries []deadletter.Entry
 	require.NoError(t, json.Unmarshal([]byte(d.ok("log", "--sequence", "2", "-o", "json")), &entries))
 	require.Len(t, entries, 2)
 	require.Equal(t, []any{deadletter.Done, "applied", "ann", "ticket 7", deadletter.NeverApplied, "m2"},
-		[]any{entries[0].State, entries[0].Result, entries[0].Actor, entries[0].Why, entries[0].Verdict, entries[0].MessageID})
+		[]any{
+			entries[0].State, entries[0].Result, entries[0].Actor, entries[0].Why, entries[0].Verdict,
+			entries[0].MessageID,
+		})
+
 	require.Contains(t, d.ok("log"), "by ann: ticket 7")
 	require.Contains(t, d.ok("log", "--message-id", "nosuch"), "no actions were found")
 }
 
 func TestDeadletter_ExplainsRejection(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	for name, tt := range map[string]struct {
-		args []string
-		code int
-		says string
+		args     []string
+		code     int
+		wantText string
 	}{
-		"a conflict":             {[]string{"reprocess", "3", "--reason", "x"}, exitFailure, "Reprocessing cannot help"},
-		"an unreadable one":      {[]string{"resubmit", "4", "--reason", "x"}, exitFailure, "cannot read"},
-		"expired":                {[]string{"resubmit", "2", "--reason", "x"}, exitFailure, "new time to live"},
-		"a loss":                 {[]string{"discard", "2", "--reason", "x"}, exitFailure, "Discarding it means"},
-		"a time to live of none": {[]string{"resubmit", "2", "--reason", "x", "--ttl", "0s"}, exitUsage, "--ttl"},
-		"no number":              {[]string{"discard", "x", "--reason", "x"}, exitUsage, "sequence number"},
-		"nothing":                {[]string{"discard", "--reason", "x"}, exitUsage, "SEQUENCE..."},
-		"a verdict that is none": {[]string{"list", "--verdict", "maybe"}, exitUsage, "never-applied"},
-		"groups as CSV":          {[]string{"list", "--group", "reason", "-o", "csv"}, exitUsage, "--group"},
-		"a group that is none":   {[]string{"list", "--group", "colour"}, exitUsage, "not one of verdict, reason"},
-		"an age that is none":    {[]string{"list", "--older-than", "old"}, exitUsage, "--older-than"},
-		"a form that is none":    {[]string{"list", "-o", "xml"}, exitUsage, "--output"},
-		"no command":             {[]string{"explode"}, exitUsage, "explode"},
+		"conflict": {
+			[]string{"reprocess", "3", "--reason", "x"}, exitFailure, "Reprocessing cannot help",
+		},
+		"unreadable message":           {[]string{"resubmit", "4", "--reason", "x"}, exitFailure, "cannot read"},
+		"expired":                      {[]string{"resubmit", "2", "--reason", "x"}, exitFailure, "new time to live"},
+		"discard of unapplied message": {[]string{"discard", "2", "--reason", "x"}, exitFailure, "Discarding it means"},
+		"zero TTL":                     {[]string{"resubmit", "2", "--reason", "x", "--ttl", "0s"}, exitUsage, "--ttl"},
+		"invalid sequence number":      {[]string{"discard", "x", "--reason", "x"}, exitUsage, "sequence number"},
+		"nothing":                      {[]string{"discard", "--reason", "x"}, exitUsage, "SEQUENCE..."},
+		"unknown verdict":              {[]string{"list", "--verdict", "maybe"}, exitUsage, "never-applied"},
+		"groups as CSV":                {[]string{"list", "--group", "reason", "-o", "csv"}, exitUsage, "--group"},
+		"unknown grouping": {
+			[]string{"list", "--group", "colour"}, exitUsage, "not one of verdict, reason",
+		},
+		"invalid age":           {[]string{"list", "--older-than", "old"}, exitUsage, "--older-than"},
+		"unknown output format": {[]string{"list", "-o", "xml"}, exitUsage, "--output"},
+		"unknown command":       {[]string{"explode"}, exitUsage, "explode"},
 	} {
 		code, stdout, stderr := d.run(tt.args...)
 		require.Equal(t, tt.code, code, "%s: %s %s", name, stdout, stderr)
-		require.Contains(t, stdout+stderr, tt.says, name)
+		require.Contains(t, stdout+stderr, tt.wantText, name)
 	}
 
-	require.Equal(t, 4, dead(t, d.env))
+	require.Equal(t, 4, countDeadLetters(t, d.env))
 }
 
 func TestDeadletterResubmit_AssumesDuplicateDetection(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	args := []string{"resubmit", "2", "--ttl", "1h", "--reason", "x"}
 	delete(d.settings, "WORKER_DUPLICATE_DETECTION_WINDOW")
 	code, stdout, _ := d.run(args...)
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stdout, "not known whether the queue detects duplicates")
+
 	d.settings["WORKER_DUPLICATE_DETECTION_WINDOW"] = "10m"
 	_, stdout, _ = d.run(args...)
 	require.Contains(t, stdout, "Duplicate detection remembers this MessageId")
 	d.settings["WORKER_DUPLICATE_DETECTION_WINDOW"] = "0s"
 	require.Contains(t, d.ok(args...), "resubmitted")
+
 	c, err := d.env.Broker.Counts("orders")
 	require.NoError(t, err)
 	require.Equal(t, 1, c.Active)
@@ -274,11 +302,12 @@ func TestDeadletterResubmit_AssumesDuplicateDetection(t *testing.T) {
 
 func TestDeadletterApply_DryRunThenExecute(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	plan := d.file("plan.jsonl")
 	code, _, stderr := d.run("plan", "--file", plan)
 	require.Equal(t, exitOK, code)
 	require.Contains(t, stderr, "2 of 4 dead letters are in the plan. Nothing was done.")
+
 	code, _, stderr = d.run("plan", "--file", plan)
 	require.Equal(t, exitUsage, code)
 	require.Contains(t, stderr, "already exists")
@@ -286,42 +315,44 @@ func TestDeadletterApply_DryRunThenExecute(t *testing.T) {
 	code, _, stderr = d.run("apply", plan, "--execute")
 	require.Equal(t, exitUsage, code)
 	require.Contains(t, stderr, "--reason")
-	require.Equal(t, 4, dead(t, d.env))
+	require.Equal(t, 4, countDeadLetters(t, d.env))
+
 	stdout := d.ok("apply", plan, "--execute", "--reason", "ticket 8", "--rate", "100/s")
 	require.Regexp(t, `1 +applied\n1 +discarded`, stdout)
-	require.Equal(t, 2, dead(t, d.env))
+	require.Equal(t, 2, countDeadLetters(t, d.env))
 	require.Regexp(t, `2 +gone`, d.ok("apply", plan, "--execute", "--reason", "again"))
 	require.Contains(t, d.ok("log"), "ticket 8")
 }
 
 func TestDeadletterApply_RejectsInvalidPlan(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	plan := d.file("plan.jsonl")
 	d.ok("plan", "--file", plan)
 	text, err := os.ReadFile(plan)
 	require.NoError(t, err)
-	for name, tt := range map[string]struct{ text, says string }{
-		"cut":           {string(text[:len(text)-40]), "not a valid plan"},
+	for name, tt := range map[string]struct{ text, wantText string }{
+		"truncated":     {string(text[:len(text)-40]), "not a valid plan"},
 		"changed":       {strings.Replace(string(text), "reprocess", "discard", 1), "truncated or modified"},
 		"another queue": {"", "made for queue"},
 	} {
 		changed, extra := d.file("changed.jsonl"), []string(nil)
 		if tt.text == "" {
-			tt.text, extra = string(text), []string{"--queue", "others"}
+			tt.text = string(text)
+			extra = []string{"--queue", "others"}
 		}
 		require.NoError(t, os.WriteFile(changed, []byte(tt.text), 0o600))
 		code, _, stderr := d.run(append([]string{"apply", changed, "--execute", "--reason", "x"}, extra...)...)
 		require.Equal(t, exitUsage, code, name)
-		require.Contains(t, stderr, tt.says, name)
+		require.Contains(t, stderr, tt.wantText, name)
 	}
 
-	require.Equal(t, 4, dead(t, d.env))
+	require.Equal(t, 4, countDeadLetters(t, d.env))
 }
 
 func TestDeadletterImport_AppliesEditedExport(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	file := d.file("export.jsonl")
 	d.ok("export", "--verdict", "never-applied,unreadable", "--file", file)
 	text, err := os.ReadFile(file)
@@ -329,16 +360,20 @@ func TestDeadletterImport_AppliesEditedExport(t *testing.T) {
 	code, stdout, _ := d.run("import", file)
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stdout, "1 of 2 would be processed. To proceed, add --execute and --reason.")
+
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	var fields map[string]any
 	require.NoError(t, json.Unmarshal([]byte(lines[1]), &fields))
 	fields["body"] = map[string]any{"amount": 9}
 	fixed, err := json.Marshal(fields)
 	require.NoError(t, err)
-	code, stdout, stderr := d.runWith(lines[0]+"\n"+string(fixed)+"\n", "import", "-", "--execute", "--reason", "fixed by hand")
+	code, stdout, stderr := d.runWith(lines[0]+"\n"+string(fixed)+"\n", "import", "-", "--execute", "--reason",
+		"fixed by hand")
 	require.Equal(t, exitOK, code, stdout+stderr)
 	require.Contains(t, d.env.Stored(), "m2")
-	require.Contains(t, d.ok("list", "--message-id", "m2"), "already-applied", "the dead letters stay, and their verdicts tell")
+	require.Contains(t, d.ok("list", "--message-id", "m2"), "already-applied",
+		"the dead letter remains, with a new verdict")
+
 	code, _, stderr = d.runWith("{\"nosuch\":1}\n", "import", "-")
 	require.Equal(t, exitUsage, code)
 	require.Contains(t, stderr, "nothing was done")
@@ -346,7 +381,7 @@ func TestDeadletterImport_AppliesEditedExport(t *testing.T) {
 
 func TestDeadletter_ExplainsConnectionErrors(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	code, _, stderr := d.run("list", "--queue", "nosuch")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, `queue "nosuch"`)
@@ -358,18 +393,25 @@ func TestDeadletter_ExplainsConnectionErrors(t *testing.T) {
 	code, stdout, _ := d.run("resubmit", "2", "--ttl", "1h", "--reason", "x")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stdout, "Send")
-	require.Equal(t, 4, dead(t, d.env))
+	require.Equal(t, 4, countDeadLetters(t, d.env))
 }
 
 func TestDeadletterServe_RunsUntilStopped(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	ctx, stop := context.WithCancel(t.Context())
 	out, in := io.Pipe()
 	code := make(chan int, 1)
 	go func() {
-		code <- Run(ctx, testProgram(), Process{Args: []string{"deadletter", "serve", "--address", "127.0.0.1:0"}, Environ: environOf(d.settings), Stdin: strings.NewReader(""), Stdout: in, Stderr: io.Discard})
+		code <- Run(ctx, testProgram(), Process{
+			Args:    []string{"deadletter", "serve", "--address", "127.0.0.1:0"},
+			Environ: environOf(d.settings),
+			Stdin:   strings.NewReader(""),
+			Stdout:  in,
+			Stderr:  io.Discard,
+		})
 	}()
+
 	line, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
 	require.Contains(t, line, "read-only")
@@ -380,19 +422,27 @@ func TestDeadletterServe_RunsUntilStopped(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
 	require.Contains(t, string(body), "Dead letters - orders")
+
 	stop()
 	require.Equal(t, exitOK, <-code)
 }
 
 func TestDeadletterServe_PrintsOneTimeLink(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	ctx, stop := context.WithCancel(t.Context())
 	out, in := io.Pipe()
 	code := make(chan int, 1)
 	go func() {
-		code <- Run(ctx, testProgram(), Process{Args: []string{"deadletter", "serve", "--address", "127.0.0.1:0", "--write", "--actor", "ann"}, Environ: environOf(d.settings), Stdin: strings.NewReader(""), Stdout: in, Stderr: io.Discard})
+		code <- Run(ctx, testProgram(), Process{
+			Args:    []string{"deadletter", "serve", "--address", "127.0.0.1:0", "--write", "--actor", "ann"},
+			Environ: environOf(d.settings),
+			Stdin:   strings.NewReader(""),
+			Stdout:  in,
+			Stderr:  io.Discard,
+		})
 	}()
+
 	lines := bufio.NewScanner(out)
 	next := func() string {
 		require.True(t, lines.Scan())
@@ -403,6 +453,7 @@ func TestDeadletterServe_PrintsOneTimeLink(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
 	require.Equal(t, http.StatusForbidden, resp.StatusCode, "another user of this machine")
+
 	printed := make(chan string, 1)
 	go func() { printed <- next() }()
 	jar, err := cookiejar.New(nil)
@@ -411,24 +462,25 @@ func TestDeadletterServe_PrintsOneTimeLink(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
 	require.Equal(t, http.StatusOK, resp.StatusCode)
-	require.NotEqual(t, entry, <-printed, "the address for the next browser")
+	require.NotEqual(t, entry, <-printed, "a new link is issued")
+
 	resp, err = http.Get(entry)
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
-	require.Equal(t, http.StatusForbidden, resp.StatusCode, "it works once")
+	require.Equal(t, http.StatusForbidden, resp.StatusCode, "the link is single-use")
 	stop()
 	require.Equal(t, exitOK, <-code)
 }
 
 func TestDeadletterServe_RejectsUnsafeFlags(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	for name, args := range map[string][]string{
-		"every address":          {"--address", ":8090"},
-		"another machine":        {"--address", "10.0.0.1:8090"},
-		"a proxy without a name": {"--address", ":8090", "--behind-proxy"},
-		"a proxy and an actor":   {"--behind-proxy", "--host", "a.test", "--actor", "ann"},
-		"no address":             {"--address", "here"},
+		"all interfaces":       {"--address", ":8090"},
+		"non-loopback address": {"--address", "10.0.0.1:8090"},
+		"proxy without host":   {"--address", ":8090", "--behind-proxy"},
+		"proxy and an actor":   {"--behind-proxy", "--host", "a.test", "--actor", "ann"},
+		"invalid address":      {"--address", "here"},
 	} {
 		code, _, stderr := d.run(append([]string{"serve"}, args...)...)
 		require.Equal(t, exitUsage, code, "%s: %s", name, stderr)

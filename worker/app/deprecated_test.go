@@ -18,7 +18,7 @@ func TestMarkers_AreReadOnlyWhereTheyMayExist(t *testing.T) {
 		"WORKER_READ_MARKERS=true":     true,
 		"WORKER_INBOX_RECORD=true WORKER_READ_MARKERS=false": false,
 	} {
-		c, err := settle(t, withEmulator(strings.Fields(settings)...))
+		c, err := loadConfig(t, withEmulator(strings.Fields(settings)...))
 		require.NoError(t, err)
 		require.Equal(t, want, c.storeOptions(noopTelemetry()).ReadMarkers, settings)
 	}
@@ -26,7 +26,7 @@ func TestMarkers_AreReadOnlyWhereTheyMayExist(t *testing.T) {
 
 func TestRenamedVariables_SetTheCurrentSettings(t *testing.T) {
 	t.Parallel()
-	c, err := settle(t, withEmulator("WORKER_MARKERS=true", "WORKER_MARKER_TTL=2160h"))
+	c, err := loadConfig(t, withEmulator("WORKER_MARKERS=true", "WORKER_MARKER_TTL=2160h"))
 	require.NoError(t, err)
 	require.True(t, c.store.InboxRecords)
 	require.Equal(t, 2160*time.Hour, c.store.InboxRecordTTL)

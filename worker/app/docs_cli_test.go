@@ -38,6 +38,7 @@ func commandReference(b *strings.Builder, c *cobra.Command, heading string) {
 		if sub.Example != "" {
 			fmt.Fprintf(b, "\nExamples:\n%s\n", sub.Example)
 		}
+
 		b.WriteString("```\n")
 
 		commandReference(b, sub, heading+"#")
@@ -59,5 +60,6 @@ func TestDocs_CommandReferenceIsCurrent(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte(want.String()), 0o644))
 		return
 	}
+
 	require.Equal(t, want.String(), string(page), "run: go test ./worker/app -run TestDocs -update")
 }

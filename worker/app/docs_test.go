@@ -44,6 +44,7 @@ func TestDocs_SettingsTableIsCurrent(t *testing.T) {
 	require.NoError(t, err)
 	before, rest, ok := bytes.Cut(readme, []byte(begin))
 	require.True(t, ok)
+
 	table, after, ok := bytes.Cut(rest, []byte(end))
 	require.True(t, ok)
 	if *update {
@@ -55,8 +56,7 @@ func TestDocs_SettingsTableIsCurrent(t *testing.T) {
 	require.Equal(t, settingsTable(), string(table), "run: go test ./worker/app -run TestDocs -update")
 }
 
-// TestDocs_CommandsParse holds what an operator copies at night against the program: each
-// command is there, and takes as many words and the flags that the page gives it.
+// Operators paste these commands, so each must exist and accept the documented arguments and flags.
 func TestDocs_CommandsParse(t *testing.T) {
 	t.Parallel()
 	written := regexp.MustCompile("(?m)(?:^|[`|] ?)orderworker ([a-z][^`|#<\n]*)")
@@ -65,6 +65,7 @@ func TestDocs_CommandsParse(t *testing.T) {
 		require.NoError(t, err)
 		found := written.FindAllStringSubmatch(string(text), -1)
 		require.Greater(t, len(found), 2, page)
+
 		for _, m := range found {
 			c, rest, err := newRoot(system{program: testProgram()}).Find(strings.Fields(m[1]))
 			require.NoError(t, err, "%s: %s", page, m[0])
@@ -74,44 +75,49 @@ func TestDocs_CommandsParse(t *testing.T) {
 	}
 }
 
-// TestDocs_ListEveryRetrySetting compares the page for operators with the settings, and with what
-// the worker and the store can be configured with.
+// Compares the documented table with the worker's and the store's settings.
 func TestDocs_ListEveryRetrySetting(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/retries.md")
 	require.NoError(t, err)
 	_, section, ok := strings.Cut(string(page), "# Retries\n")
 	require.True(t, ok)
+
 	section, _, _ = strings.Cut(section, "\n## ")
 	rows := strings.Split(section, "\n")
 	var c config
-	of := settingsOf("WORKER_RETRY_", "WORKER_STORE_TIMEOUT", "WORKER_BREAKER_", "WORKER_WATCHDOG_", "WORKER_LOCK_DURATION", "WORKER_MAX_DELIVERY_COUNT", "WORKER_HANDLER_TIMEOUT",
+	of := settingsOf("WORKER_RETRY_", "WORKER_STORE_TIMEOUT", "WORKER_BREAKER_", "WORKER_WATCHDOG_",
+		"WORKER_LOCK_DURATION", "WORKER_MAX_DELIVERY_COUNT", "WORKER_HANDLER_TIMEOUT",
 		"WORKER_DRAIN_TIMEOUT")(&c)
 	require.Len(t, of, 18)
+
 	for _, s := range of {
 		i := slices.IndexFunc(rows, func(row string) bool { return strings.Contains(row, "`"+s.env+"`") })
 		require.GreaterOrEqual(t, i, 0, "the table lacks %s", s.env)
 		require.Regexp(t, "\\b"+s.fallback+"\\b", rows[i], "the default of %s", s.env)
 	}
 
-	for _, name := range numbers(reflect.TypeFor[cosmosstore.Options](), "") {
+	for _, name := range numericFields(reflect.TypeFor[cosmosstore.Options](), "") {
 		if name != "InboxRecordTTL" && name != "MarkerTTL" && !strings.HasPrefix(name, "Lifetime.") {
 			require.Contains(t, section, "`"+name+"`")
 		}
 	}
 }
 
-// TestConfig_CoversEveryNumericField looks for a field that no setting and no default of one
-// reaches.
+// A field that is still zero has neither a setting nor a default.
 func TestConfig_CoversEveryNumericField(t *testing.T) {
 	t.Parallel()
-	c, err := settle(t, []string{"SERVICEBUS_NAMESPACE_FQDN=shop.servicebus.windows.net", "COSMOS_ENDPOINT=https://shop.documents.azure.com",
-		"WORKER_STORE_TIMEOUT=5s", "WORKER_WATCHDOG_NOT_RECEIVING=5m", "WORKER_SESSION_MAX_CRASHES=3", "WORKER_RATE_LIMIT=5"})
+	c, err := loadConfig(t, []string{
+		namespaceEnv, endpointEnv,
+		"WORKER_STORE_TIMEOUT=5s", "WORKER_WATCHDOG_NOT_RECEIVING=5m", "WORKER_SESSION_MAX_CRASHES=3",
+		"WORKER_RATE_LIMIT=5",
+	})
+
 	require.NoError(t, err)
-	names := numbers(reflect.TypeFor[worker.Config](), "")
+	names := numericFields(reflect.TypeFor[worker.Config](), "")
 	require.Greater(t, len(names), 14)
 	for _, name := range names {
-		if strings.HasPrefix(name, "Admission.") || strings.HasPrefix(name, "Claim.") { // claims are the program's to say
+		if strings.HasPrefix(name, "Admission.") || strings.HasPrefix(name, "Claim.") { // claims are configured in code
 			continue
 		}
 		if name == "Watchdog.Deaf" { // a deprecated alias
@@ -125,15 +131,14 @@ func TestConfig_CoversEveryNumericField(t *testing.T) {
 	}
 }
 
-// numbers are the fields of a struct, and of the structs in it, that hold a whole number or a
-// duration.
-func numbers(of reflect.Type, prefix string) []string {
+// numericFields returns a struct's integer and duration fields, recursively.
+func numericFields(of reflect.Type, prefix string) []string {
 	var names []string
 	for f := range of.Fields() {
 		switch {
 		case !f.IsExported():
 		case f.Type.Kind() == reflect.Struct:
-			names = append(names, numbers(f.Type, prefix+f.Name+".")...)
+			names = append(names, numericFields(f.Type, prefix+f.Name+".")...)
 		case f.Type.Kind() == reflect.Int || f.Type == reflect.TypeFor[time.Duration]():
 			names = append(names, prefix+f.Name)
 		}

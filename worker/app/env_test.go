@@ -68,14 +68,17 @@ func TestSetup_SeesFlagsAndStopsInReverseOrder(t *testing.T) {
 				created.Add(1)
 			}
 		}))
+
 		for _, name := range []string{"first", "second"} {
 			e.OnStop(func(ctx context.Context) error {
 				calls = append(calls, name)
 				return ctx.Err()
 			})
 		}
+
 		return subscriber().Handler, nil
 	})
+
 	p.Flags = func(f *flag.FlagSet) { f.StringVar(&url, "db-url", "default", "database address") }
 	p.LogHandler = slog.NewTextHandler(&logs, nil)
 
@@ -142,6 +145,7 @@ func TestSetup_RequestsDrainBeforeStopHooks(t *testing.T) {
 				close(workerStopped)
 			}
 		}))
+
 		e.Handle("GET /slow", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			close(entered)
 			<-workerStopped
@@ -149,6 +153,7 @@ func TestSetup_RequestsDrainBeforeStopHooks(t *testing.T) {
 				w.WriteHeader(http.StatusGone)
 			}
 		}))
+
 		return subscriber().Handler, nil
 	})
 

@@ -19,7 +19,7 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// sharedBuffer is written by the goroutine that sums up while the test reads.
+// sharedBuffer lets the test read while the summary goroutine writes.
 type sharedBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -52,6 +52,7 @@ func TestSummary_LogsEachActiveMinute(t *testing.T) {
 				require.NoError(t, json.Unmarshal([]byte(line), &l))
 				require.Equal(t, "INFO", l["level"])
 				require.Equal(t, "summary", l["event"])
+
 				found = append(found, l)
 			}
 			return found
@@ -59,23 +60,38 @@ func TestSummary_LogsEachActiveMinute(t *testing.T) {
 
 		time.Sleep(5 * time.Minute)
 		require.Empty(t, lines(), "nothing happened")
-		for _, kind := range []worker.EventKind{worker.EventReceived, worker.EventCreated, worker.EventCreated, worker.EventDuplicate, worker.EventDeadLettered} {
+		for _, kind := range []worker.EventKind{
+			worker.EventReceived, worker.EventCreated, worker.EventCreated, worker.EventDuplicate,
+			worker.EventDeadLettered,
+		} {
 			s.Observe(worker.Event{Kind: kind})
 		}
 
 		time.Sleep(30 * time.Second)
 		require.Empty(t, lines(), "the minute is not over")
 		time.Sleep(3 * time.Minute)
-		require.Len(t, lines(), 1, "one line for what happened, and none for the quiet minutes")
+		require.Len(t, lines(), 1, "idle minutes are not logged")
 		l := lines()[0]
-		for key, want := range map[string]float64{"received": 1, "created": 2, "own_write": 0, "duplicate": 1, "stale": 0, "redelivered": 0, "ignored": 0, "content_conflict": 0,
-			"dead_lettered": 1, "message_abandoned": 0, "message_not_settled": 0, "duration_seconds": 60} {
+		for key, want := range map[string]float64{
+			"received":            1,
+			"created":             2,
+			"own_write":           0,
+			"duplicate":           1,
+			"stale":               0,
+			"redelivered":         0,
+			"ignored":             0,
+			"content_conflict":    0,
+			"dead_lettered":       1,
+			"message_abandoned":   0,
+			"message_not_settled": 0,
+			"duration_seconds":    60,
+		} {
 			require.Equal(t, want, l[key], key)
 		}
 
 		s.Observe(worker.Event{Kind: worker.EventCreated})
 		stop()
-		require.Len(t, lines(), 2, "a last line at the stop")
+		require.Len(t, lines(), 2, "stopping logs a final summary")
 	})
 }
 
@@ -86,11 +102,11 @@ func TestSummary_TextFormatLogsEachMessage(t *testing.T) {
 		level        slog.Level
 		shown        bool
 	}{
-		{"a person reads along", formatText, slog.LevelInfo, true},
-		{"a machine reads", formatJSON, slog.LevelInfo, false},
-		{"a container, nothing set", "", slog.LevelInfo, false},
-		{"the worker shows them itself", formatText, slog.LevelDebug, false},
-		{"the person wants only warnings", formatText, slog.LevelWarn, false},
+		{"text format", formatText, slog.LevelInfo, true},
+		{"JSON format", formatJSON, slog.LevelInfo, false},
+		{"default without a terminal", "", slog.LevelInfo, false},
+		{"debug level", formatText, slog.LevelDebug, false},
+		{"warn level", formatText, slog.LevelWarn, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -99,12 +115,15 @@ func TestSummary_TextFormatLogsEachMessage(t *testing.T) {
 			s := newSummary(c.logger(&out), c)
 			s.Observe(worker.Event{Kind: worker.EventReceived, MessageID: "1042"})
 			require.Empty(t, out.String())
+
 			s.Observe(worker.Event{Kind: worker.EventDuplicate, MessageID: "1042", DocumentID: "1042"})
 			if !tt.shown {
 				require.Empty(t, out.String())
 				return
 			}
-			require.Contains(t, out.String(), `msg="message committed" event=duplicate message_id=1042 document_id=1042`)
+
+			require.Contains(t, out.String(),
+				`msg="message committed" event=duplicate message_id=1042 document_id=1042`)
 		})
 	}
 }
@@ -114,7 +133,10 @@ const assignedID = "3f2504e04f8941d39a0c0305e82c3301"
 func TestAssignedIDs_AreRecognised(t *testing.T) {
 	t.Parallel()
 	require.True(t, identity.LooksAssigned(assignedID))
-	for _, id := range []string{"", "1042", "3f2504e0-4f89-41d3-9a0c-0305e82c3301", strings.ToUpper(assignedID), assignedID + "0", strings.Repeat("g", 32)} {
+	for _, id := range []string{
+		"", "1042", "3f2504e0-4f89-41d3-9a0c-0305e82c3301", strings.ToUpper(assignedID), assignedID + "0",
+		strings.Repeat("g", 32),
+	} {
 		require.False(t, identity.LooksAssigned(id), id)
 	}
 }
@@ -123,19 +145,25 @@ func TestCheck_WarnsOfAssignedIDs(t *testing.T) {
 	t.Parallel()
 	env, settings := serve(t, testenv.Options{})
 	for _, id := range []string{assignedID, "1042"} {
-		_, err := env.Broker.Send("orders", servicebus.Message{Properties: &servicebus.Properties{MessageID: id}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte(`{"orderId":"1"}`)}})
+		_, err := env.Broker.Send("orders", servicebus.Message{
+			Properties: &servicebus.Properties{MessageID: id},
+			BodyKind:   servicebus.BodyData,
+			Data:       [][]byte{[]byte(`{"orderId":"1"}`)},
+		})
 		require.NoError(t, err)
 	}
 
-	code, r, stderr := checked(t, settings, "--peek", "10")
+	code, r, stderr := runCheck(t, settings, "--peek", "10")
 	require.Equal(t, exitOK, code, stderr)
 	require.Len(t, r.Findings, 1)
 	require.Equal(t, severityWarning, r.Findings[0].Severity)
-	require.Contains(t, r.Findings[0].Text, "1 message(s) have a MessageId that looks assigned by the broker, of 2 peeked")
+	require.Contains(t, r.Findings[0].Text,
+		"1 message(s) have a MessageId that looks assigned by the broker, of 2 peeked")
 	require.Contains(t, r.Findings[0].Fix, "WORKER_KEY")
+
 	settings["WORKER_KEY"] = "body:/orderId"
-	_, r, _ = checked(t, settings, "--peek", "10")
-	require.Empty(t, r.Findings, "another key protects")
+	_, r, _ = runCheck(t, settings, "--peek", "10")
+	require.Empty(t, r.Findings, "the MessageId is not the key")
 }
 
 func TestSummary_WarnsOnceOfAssignedIDs(t *testing.T) {

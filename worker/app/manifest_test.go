@@ -59,7 +59,7 @@ func (d deployment) expire(id, body string) {
 	require.Eventually(d.t, func() bool { return len(d.DeadLetters()) > before }, time.Minute, time.Millisecond)
 }
 
-// rejects expects a command to fail with a text and to leave documents and dead letters alone.
+// rejects asserts that a command fails with the given text and changes nothing.
 func (d deployment) rejects(p app.Program, code int, text string, args ...string) {
 	d.t.Helper()
 	documents := d.Services.Account.Count(d.Services.Database, d.Services.Container)
@@ -110,6 +110,7 @@ func TestManifest_ChangedIdentityNeedsAMigration(t *testing.T) {
 			require.Equal(t, 1, d.consume(p, "m1", change)["duplicate"])
 			require.Equal(t, []string{"m1"}, d.Services.Stored())
 			require.Contains(t, d.Run(p, "get", "m1"), "A-1")
+
 			d.rejects(p, 2, "consumer manifest", "run")
 		})
 	}
@@ -197,7 +198,8 @@ func TestManifest_SubscriptionNameIsReservedForOneTopic(t *testing.T) {
 func TestManifest_ReviewInheritsUnsetSettings(t *testing.T) {
 	t.Parallel()
 	d, p := newDeployment(t), subscriber()
-	d.consume(p, "m9", "--consumer=eu", "--key=body:/orderId", "--partition=verbatim:body:/orderId", "--hash-ignore=/at")
+	d.consume(p, "m9", "--consumer=eu", "--key=body:/orderId", "--partition=verbatim:body:/orderId",
+		"--hash-ignore=/at")
 	d.expire("copy", orderBody)
 	d.expire("new", `{"orderId":"B-2","at":1}`)
 
@@ -216,9 +218,11 @@ func TestManifest_ReviewLeavesAnotherProgramsQueueAlone(t *testing.T) {
 	d.consume(renamed("payments"), "pay-10")
 	d.expire("pay-11", orderBody)
 
-	d.rejects(subscriber(), 1, "program payments", "deadletter", "reprocess", "2", "--reason=t", "--accept-unknown-program")
+	d.rejects(subscriber(), 1, "program payments", "deadletter", "reprocess", "2", "--reason=t",
+		"--accept-unknown-program")
 
-	code, _, _ := d.Command(subscriber(), `{"message_id":"x","body":{}}`, "deadletter", "import", "-", "--execute", "--reason=t")
+	code, _, _ := d.Command(subscriber(), `{"message_id":"x","body":{}}`, "deadletter", "import", "-", "--execute",
+		"--reason=t")
 	require.Equal(t, 1, code)
 	require.Equal(t, []string{"pay-10"}, d.Services.Stored())
 }
@@ -241,7 +245,8 @@ func TestManifest_ReviewRejectsAnotherContainer(t *testing.T) {
 	t.Parallel()
 	d, p := newDeployment(t), subscriber()
 	account := d.Services.Account
-	require.NoError(t, account.CreateContainer("orders", cosmosdb.ContainerSpec{ID: "staging", PartitionKey: []string{"/pk"}}))
+	require.NoError(t,
+		account.CreateContainer("orders", cosmosdb.ContainerSpec{ID: "staging", PartitionKey: []string{"/pk"}}))
 	d.consume(rejecting(), "m1")
 	d.expire("m2", orderBody)
 
@@ -249,6 +254,7 @@ func TestManifest_ReviewRejectsAnotherContainer(t *testing.T) {
 	for _, action := range []string{"reprocess 1", "reprocess 2", "resubmit 1", "discard 2 --no-archive"} {
 		d.rejects(p, 1, "COSMOS_CONTAINER", append(strings.Fields("deadletter "+action), common...)...)
 	}
+
 	require.Zero(t, account.Count("orders", "staging"))
 
 	_, advice, _ := strings.Cut(d.Run(p, "deadletter", "show", "1", "--container=staging"), "--moved-from ")

@@ -91,6 +91,7 @@ func TestOutboxSend_ReportsUnreadablePartition(t *testing.T) {
 	for i := range 10 {
 		env.Send(strconv.Itoa(i), `{}`)
 	}
+
 	forwardAll(env)
 	require.Equal(t, 10, strings.Count(env.Run(forwarder, "outbox", "list", "-o", "json"), `"cause"`))
 

@@ -19,10 +19,16 @@ func testProgram() Program {
 			if err := json.Unmarshal(m.Body, &order); err != nil {
 				return worker.Effects{}, worker.Reject("InvalidOrder", err)
 			}
+
 			documents := []worker.Document{{Type: "order", Content: m.Body}}
 			for i, line := range order.Lines {
-				documents = append(documents, worker.Document{Name: fmt.Sprintf("line-%d", i+1), Type: "line", Content: line})
+				documents = append(documents, worker.Document{
+					Name:    fmt.Sprintf("line-%d", i+1),
+					Type:    "line",
+					Content: line,
+				})
 			}
+
 			return worker.Create(documents...), nil
 		})}
 }

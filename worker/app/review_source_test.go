@@ -39,7 +39,13 @@ func openUI(t *testing.T, program Program, settings map[string]string) (*review,
 
 	source, err := r.pageSource()
 	require.NoError(t, err)
-	ui, err := page.New(page.Options{Sources: []page.Source{source}, Hosts: []string{"example.com"}, Write: true, Authenticate: page.TrustedProxy})
+	ui, err := page.New(page.Options{
+		Sources:      []page.Source{source},
+		Hosts:        []string{"example.com"},
+		Write:        true,
+		Authenticate: page.TrustedProxy,
+	})
+
 	require.NoError(t, err)
 	t.Cleanup(ui.Close)
 
@@ -51,6 +57,7 @@ func openUI(t *testing.T, program Program, settings map[string]string) (*review,
 			request = httptest.NewRequest(http.MethodPost, path, strings.NewReader(form.Encode()))
 			request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		}
+
 		request.Header.Set(page.NameHeader, "support")
 		request.Header.Set("Cookie", cookie)
 
@@ -63,6 +70,7 @@ func openUI(t *testing.T, program Program, settings map[string]string) (*review,
 		if found := regexp.MustCompile(`name="token" value="(\w+)"`).FindStringSubmatch(body); found != nil {
 			token = found[1]
 		}
+
 		return body
 	}
 }
@@ -80,6 +88,7 @@ func TestWebUI_ShowsAndResolvesRetriesAndOutboxes(t *testing.T) {
 		return worker.Create(worker.Document{Type: "order", Content: m.Body}).
 			Send(worker.Outgoing{Name: "next", To: "orders", Body: m.Body}), nil
 	})
+
 	r, request := openUI(t, program, settings)
 
 	l, err := deadletter.ImportLine([]byte(`{"message_id":"1","body":{}}`))
@@ -87,6 +96,7 @@ func TestWebUI_ShowsAndResolvesRetriesAndOutboxes(t *testing.T) {
 	require.NoError(t, env.Broker.SetStatus("orders", servicebus.Disabled))
 	require.True(t, r.pipeline.Process(t.Context(), l.Received()).Unsent)
 	require.Contains(t, request("/dashboard", nil), "Send now")
+
 	request("/outbox/send?partition=1&document=1", url.Values{"why": {"x"}})
 	require.Regexp(t, `Send outbox by support.*Result: failed`, request("/lookup?key=1", nil))
 	require.NoError(t, env.Broker.SetStatus("orders", servicebus.Active))
@@ -127,12 +137,13 @@ func TestEdit_NeverCommitsEscapesAsRawBytes(t *testing.T) {
 	require.Equal(t, exitOK, code, stderr)
 
 	r, request := openUI(t, testProgram().withDefaults(), settings)
-	w, err := worker.New(worker.Config{}, worker.NewBroker(r.config.serviceBus, "orders"), storetest.NewMem(), r.env.handler)
+	w, err := worker.New(worker.Config{}, worker.NewBroker(r.config.serviceBus, "orders"), storetest.NewMem(),
+		r.env.handler)
 	require.NoError(t, err)
 	var running sync.WaitGroup
 	running.Go(func() { _ = w.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	require.Eventually(t, func() bool { return dead(t, env) == 3 }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return countDeadLetters(t, env) == 3 }, time.Minute, 10*time.Millisecond)
 
 	require.Contains(t, request("/messages/1", nil), "Open the editor")
 	require.NotContains(t, request("/messages/2", nil), "Open the editor")

@@ -28,6 +28,7 @@ func TestHelp_ListsSecretsAndExitCodes(t *testing.T) {
 	} {
 		code, stdout, stderr := execute(t, nil, "", tt.args...)
 		require.Equal(t, exitOK, code, stderr)
+
 		for _, word := range tt.want {
 			require.Contains(t, stdout, word, "%v", tt.args)
 		}
@@ -37,7 +38,7 @@ func TestHelp_ListsSecretsAndExitCodes(t *testing.T) {
 	require.NotContains(t, stdout, "COSMOS_KEY", "send needs no store")
 }
 
-// It is not parallel, since it changes the words of the process.
+// Not parallel: it modifies os.Args.
 func TestRun_IgnoresOSArgs(t *testing.T) {
 	words := os.Args
 	os.Args = []string{words[0], "nope"}
@@ -55,15 +56,21 @@ func TestRun_ExplainsUsageErrors(t *testing.T) {
 		want string
 	}{
 		{"no such command", []string{"nope"}, `unknown command "nope" for "orderworker"`},
-		{"no such command of a group", []string{"deadletter", "nope"}, `unknown command "nope" for "orderworker deadletter"`},
-		{"an argument too many", []string{"run", "extra"}, `Usage: orderworker run [flags]`},
-		{"an argument too few", []string{"get"}, `Usage: orderworker get KEY [flags]`},
-		{"two for one", []string{"get", "a", "b"}, `accepts 1 arg(s), received 2`},
-		{"no such flag", []string{"run", "--nonsense"}, "unknown flag: --nonsense\nUsage: orderworker run [flags]\nSee orderworker run --help"},
-		{"no such letter", []string{"run", "-x"}, `unknown shorthand flag: 'x' in -x`},
-		{"a flag without its value", []string{"run", "--queue"}, `flag needs an argument: --queue`},
-		{"a word for a number", []string{"check", "--peek", "many"}, `"many" is not an integer`},
-		{"a path that is not served", []string{"healthcheck", "--path", "/health"}, `"/health" is not one of /livez, /readyz`},
+		{"unknown subcommand", []string{"deadletter", "nope"}, `unknown command "nope" for "orderworker deadletter"`},
+		{"unexpected argument", []string{"run", "extra"}, `Usage: orderworker run [flags]`},
+		{"missing argument", []string{"get"}, `Usage: orderworker get KEY [flags]`},
+		{"too many arguments", []string{"get", "a", "b"}, `accepts 1 arg(s), received 2`},
+		{
+			"no such flag", []string{"run", "--nonsense"},
+			"unknown flag: --nonsense\nUsage: orderworker run [flags]\nSee orderworker run --help",
+		},
+		{"unknown shorthand", []string{"run", "-x"}, `unknown shorthand flag: 'x' in -x`},
+		{"flag without its value", []string{"run", "--queue"}, `flag needs an argument: --queue`},
+		{"non-numeric value", []string{"check", "--peek", "many"}, `"many" is not an integer`},
+		{
+			"path that is not served", []string{"healthcheck", "--path", "/health"},
+			`"/health" is not one of /livez, /readyz`,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -86,7 +93,8 @@ func TestHealth_ServerHasTimeouts(t *testing.T) {
 
 func TestHealthcheck_UsesNoProxy(t *testing.T) {
 	t.Parallel()
-	require.Nil(t, directClient.Transport.(*http.Transport).Proxy, "HTTP_PROXY would be asked for a worker that listens on the container's own address")
+	require.Nil(t, directClient.Transport.(*http.Transport).Proxy,
+		"HTTP_PROXY must not apply to the container's own address")
 }
 
 func TestHealthcheck_ProbesConfiguredAddress(t *testing.T) {
@@ -107,14 +115,15 @@ func TestHealthcheck_ProbesConfiguredAddress(t *testing.T) {
 		{"alive", server.Listener.Addr().String(), "/livez", exitOK},
 		{"not ready", server.Listener.Addr().String(), "/readyz", exitFailure},
 		{"not ready, without the slash", server.Listener.Addr().String(), "readyz", exitFailure},
-		{"every address", ":" + port, "/livez", exitOK},
-		{"nobody there", unused(t), "/livez", exitFailure},
+		{"all interfaces", ":" + port, "/livez", exitOK},
+		{"connection refused", unusedAddress(t), "/livez", exitFailure},
 		{"switched off", "off", "/livez", exitUsage},
-		{"no address", "here", "/livez", exitUsage},
+		{"invalid address", "here", "/livez", exitUsage},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			code, _, stderr := execute(t, []string{"WORKER_HEALTH_ADDRESS=" + tt.address}, "", "healthcheck", "--path", tt.path)
+			code, _, stderr := execute(t, []string{"WORKER_HEALTH_ADDRESS=" + tt.address}, "", "healthcheck", "--path",
+				tt.path)
 			require.Equal(t, tt.code, code, stderr)
 		})
 	}
@@ -128,21 +137,25 @@ func TestHelp_ListsFlagsBeforeSettings(t *testing.T) {
 	require.Contains(t, own, "--limit int")
 	require.Contains(t, own, "--forwarded")
 	require.NotContains(t, own, "--queue")
-	for _, want := range []string{"--lock-duration duration", "--concurrency int", "--hash-form json|bytes", "--hash-ignore pointers", "--allow-keys[=true|false]", "--queue string"} {
+
+	for _, want := range []string{
+		"--lock-duration duration", "--concurrency int", "--hash-form json|bytes", "--hash-ignore pointers",
+		"--allow-keys[=true|false]", "--queue string",
+	} {
 		require.Contains(t, settings, want)
 	}
 
-	require.Less(t, strings.Index(settings, "--namespace"), strings.Index(settings, "--allow-keys"), "the settings are in the order of their table")
-	c, err := settle(t, []string{"SERVICEBUS_NAMESPACE_FQDN=shop.servicebus.windows.net", "COSMOS_ENDPOINT=https://shop.documents.azure.com"}, "--inbox-record")
+	require.Less(t, strings.Index(settings, "--namespace"), strings.Index(settings, "--allow-keys"),
+		"the settings are in the order of their table")
+	c, err := loadConfig(t, []string{namespaceEnv, endpointEnv}, "--inbox-record")
 	require.NoError(t, err)
 	require.True(t, c.store.InboxRecords, "a bool needs no value")
 }
 
-// A sequence number of one queue is another message in the next: what is pasted must be about the
-// queue that was asked about.
+// Sequence numbers are per queue, so a suggested command must target the same queue.
 func TestSuggest_RepeatsSettings(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newCLIFixture(t)
 	delete(d.settings, "SERVICEBUS_QUEUE")
 	_, stdout, _ := d.run("show", "2", "--queue", "orders", "--body-max-bytes=1000000")
 	suggested := 0
@@ -155,7 +168,8 @@ func TestSuggest_RepeatsSettings(t *testing.T) {
 
 	require.Equal(t, 3, suggested, stdout)
 	for _, args := range [][]string{
-		{"show", "99"}, {"discard", "1", "--reason", "x", "--archive", d.file("a b.jsonl")}, {"plan", "--file", d.file("p.jsonl")},
+		{"show", "99"}, {"discard", "1", "--reason", "x", "--archive", d.file("a b.jsonl")},
+		{"plan", "--file", d.file("p.jsonl")},
 	} {
 		_, _, stderr := d.run(append(args, "--queue", "orders")...)
 		require.Contains(t, stderr, " --queue=orders", args)
@@ -168,8 +182,9 @@ func TestSuggest_RepeatsSettings(t *testing.T) {
 
 func TestDeadletterLog_IsPerQueue(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
-	code, _, stderr := d.runWith(`{"message_id":"p1","body":{"a":1}}`+"\n", "import", "-", "--execute", "--reason", "of another queue", "--queue", "payments")
+	d := newCLIFixture(t)
+	code, _, stderr := d.runWith(`{"message_id":"p1","body":{"a":1}}`+"\n", "import", "-", "--execute", "--reason",
+		"of another queue", "--queue", "payments")
 	require.Equal(t, exitOK, code, stderr)
 	require.NotContains(t, d.ok("log"), "of another queue")
 	require.Contains(t, d.ok("log", "--queue", "payments"), "of another queue")
@@ -180,6 +195,7 @@ func TestSuggest_UsesTypedExecutable(t *testing.T) {
 	require.Equal(t, "./shop-payments", invokedName("./shop-payments"))
 	require.Equal(t, `'/my programs/shop'`, invokedName("/my programs/shop"))
 	require.Empty(t, invokedName("/cache/go-build123/b001/exe/orderworker"), "it is gone when go run ends")
+
 	source := Program{Name: "shop-payments"}
 	s := system{Program{Name: "shop", Sources: []Program{source}}, Process{Command: "./shop"}}
 	require.Equal(t, "./shop --source shop-payments", s.commandOf(source))

@@ -30,10 +30,13 @@ func newSessions(t *testing.T, subscription bool, settings ...string) *apptest.E
 	t.Helper()
 	return apptest.Start(t, func(o *testenv.Options) {
 		if subscription {
-			o.Config, o.Queue = strings.NewReader(oneTopic), "order-events/Subscriptions/billing"
+			o.Config = strings.NewReader(oneTopic)
+			o.Queue = "order-events/Subscriptions/billing"
 		}
 		o.Adjust = func(q *servicebus.Queue) {
-			q.RequiresSession, q.RequiresDuplicateDetection, q.LockDuration = true, false, 5*time.Second
+			q.RequiresSession = true
+			q.RequiresDuplicateDetection = false
+			q.LockDuration = 5 * time.Second
 		}
 	}, append(settings, "SERVICEBUS_SESSIONS=true")...)
 }
@@ -43,7 +46,7 @@ func sendInSession(env *apptest.Env, session, id, body string) {
 	env.SendMessages(&azservicebus.Message{MessageID: &id, SessionID: &session, Body: []byte(body)})
 }
 
-// createdKeys are the documents in the order in which they were created.
+// createdKeys returns the document IDs in creation order.
 func createdKeys(env *apptest.Env) []string {
 	var keys []string
 	for _, e := range env.Services.History.Events() {
@@ -54,8 +57,8 @@ func createdKeys(env *apptest.Env) []string {
 	return keys
 }
 
-// healed stores what the subscriber rejects.
-func healed() app.Program {
+// fixedSubscriber accepts the messages that subscriber rejects.
+func fixedSubscriber() app.Program {
 	p := subscriber()
 	p.Handler = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
 		return worker.Create(worker.Document{Type: "event", Content: m.Body}), nil
@@ -68,7 +71,7 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	require.Eventually(t, holds, sessionPatience, 20*time.Millisecond, what)
 }
 
-func TestTheSessionsOfASubscriptionAreProcessedInOrder(t *testing.T) {
+func TestSubscription_ProcessesSessionsInOrder(t *testing.T) {
 	t.Parallel()
 	env := newSessions(t, true, "WORKER_CONSUMER=")
 	for i := range 20 {
@@ -87,13 +90,14 @@ func TestTheSessionsOfASubscriptionAreProcessedInOrder(t *testing.T) {
 		}
 		session, _, _ := strings.Cut(strings.TrimPrefix(e.Key, "~for.billing."), "-")
 		require.Less(t, last[session], e.Key)
+
 		last[session] = e.Key
 	}
 
 	require.Len(t, last, 3)
 }
 
-func TestAReprocessReleasesAStoppedSessionInOrder(t *testing.T) {
+func TestReprocess_ReleasesStoppedSessionInOrder(t *testing.T) {
 	t.Parallel()
 	env := newSessions(t, false, "WORKER_SESSION_ON_FAILURE=stop")
 	w := env.Work(subscriber())
@@ -105,13 +109,13 @@ func TestAReprocessReleasesAStoppedSessionInOrder(t *testing.T) {
 	require.Contains(t, env.Run(subscriber(), "deadletter", "show", "2"), `Session "s" is stopped`)
 	require.Contains(t, env.Run(subscriber(), "check"), "WORKER_SESSION_ON_FAILURE is stop")
 	require.Equal(t, []string{"s0"}, createdKeys(env))
-	env.Run(healed(), "deadletter", "reprocess", "2", "--reason", "fixed", "--accept-warning")
+	env.Run(fixedSubscriber(), "deadletter", "reprocess", "2", "--reason", "fixed", "--accept-warning")
 	env.WaitUntilSettled(sessionPatience)
 	w.Stop()
-	require.Equal(t, []string{"s0", "s1", "s2", "s3"}, createdKeys(env), "in the order of the session")
+	require.Equal(t, []string{"s0", "s1", "s2", "s3"}, createdKeys(env), "session order is preserved")
 }
 
-func TestAResubmitKeepsTheSessionAndReleasesIt(t *testing.T) {
+func TestResubmit_KeepsAndReleasesSession(t *testing.T) {
 	t.Parallel()
 	env := newSessions(t, false, "WORKER_SESSION_ON_FAILURE=stop")
 	w := env.Work(subscriber())
@@ -124,13 +128,14 @@ func TestAResubmitKeepsTheSessionAndReleasesIt(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, messages, 2)
 	require.Equal(t, "s", messages[1].SessionID)
-	w = env.Work(healed())
+
+	w = env.Work(fixedSubscriber())
 	env.WaitUntilSettled(sessionPatience)
 	w.Stop()
 	require.Equal(t, []string{"s1", "s0"}, createdKeys(env))
 }
 
-func TestEveryReviewCommandWorksOnASubscription(t *testing.T) {
+func TestSubscription_SupportsEveryReviewCommand(t *testing.T) {
 	t.Parallel()
 	env := newTopic(t)
 	w := env.Work(subscriber())
@@ -143,7 +148,7 @@ func TestEveryReviewCommandWorksOnASubscription(t *testing.T) {
 	require.Len(t, env.DeadLetters(), 4)
 	folder := t.TempDir()
 	file := func(name string) string { return filepath.Join(folder, name) }
-	p := healed()
+	p := fixedSubscriber()
 
 	env.Run(p, "deadletter", "export", "--file", file("all.jsonl"))
 	exported, err := os.ReadFile(file("all.jsonl"))
@@ -151,12 +156,14 @@ func TestEveryReviewCommandWorksOnASubscription(t *testing.T) {
 	require.Equal(t, 4, strings.Count(string(exported), "poison"))
 	requirePage(t, env, p)
 
-	env.Run(p, "deadletter", "discard", "1", "--reason", "not wanted", "--accept-warning", "--archive", file("kept.jsonl"))
+	env.Run(p, "deadletter", "discard", "1", "--reason", "not wanted", "--accept-warning", "--archive",
+		file("kept.jsonl"))
 	env.Run(p, "deadletter", "plan", "--file", file("plan"), "--action", "reprocess")
 	require.Len(t, env.DeadLetters(), 3, "a plan does nothing")
 	env.Run(p, "deadletter", "apply", file("plan"), "--execute", "--reason", "fixed")
 	require.Empty(t, env.DeadLetters())
 	require.Len(t, env.Services.Stored(), 3+len(actionsOf(env)))
+
 	env.Run(p, "deadletter", "import", file("kept.jsonl"), "--execute", "--reason", "wanted after all")
 	require.Contains(t, env.Run(p, "get", "e-0"), "~for.billing.e-0")
 	c, err := env.Services.Broker.Counts("order-events/Subscriptions/shipping")
@@ -164,7 +171,7 @@ func TestEveryReviewCommandWorksOnASubscription(t *testing.T) {
 	require.Equal(t, 4, c.Active, "the other subscription has its copies and no more")
 }
 
-// actionsOf are the documents that record what was done.
+// actionsOf returns the journal documents.
 func actionsOf(env *apptest.Env) []string {
 	var found []string
 	for _, id := range env.Services.Stored() {
@@ -175,15 +182,22 @@ func actionsOf(env *apptest.Env) []string {
 	return found
 }
 
-// requirePage requires that the page shows the dead letters of the subscription.
+// requirePage asserts that the web UI shows the subscription's dead letters.
 func requirePage(t *testing.T, env *apptest.Env, p app.Program) {
 	t.Helper()
 	out, in := io.Pipe()
 	ctx, cancel := context.WithCancel(t.Context())
 	code := make(chan int, 1)
 	go func() {
-		code <- app.Run(ctx, p, app.Process{Args: []string{"deadletter", "serve", "--address", "127.0.0.1:0"}, Environ: env.Services.Environ(), Stdin: strings.NewReader(""), Stdout: in, Stderr: io.Discard})
+		code <- app.Run(ctx, p, app.Process{
+			Args:    []string{"deadletter", "serve", "--address", "127.0.0.1:0"},
+			Environ: env.Services.Environ(),
+			Stdin:   strings.NewReader(""),
+			Stdout:  in,
+			Stderr:  io.Discard,
+		})
 	}()
+
 	lines := bufio.NewReader(out)
 	line, err := lines.ReadString('\n')
 	require.NoError(t, err)
@@ -195,6 +209,7 @@ func requirePage(t *testing.T, env *apptest.Env, p app.Program) {
 	require.NoError(t, response.Body.Close())
 	require.Contains(t, string(body), "order-events/Subscriptions/billing")
 	require.Contains(t, string(body), "e-3")
+
 	cancel()
 	require.Zero(t, <-code)
 }

@@ -14,22 +14,28 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-const oneTopic = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Topics":[{"Name":"order-events","Subscriptions":[{"Name":"billing"},{"Name":"shipping"}]}]}]}}`
+const oneTopic = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Topics":[{"Name":"order-events",` +
+	`"Subscriptions":[{"Name":"billing"},{"Name":"shipping"}]}]}]}}`
 
-// subscriber stores what it receives, and fails on the word poison.
+// subscriber stores every message, except that it fails on "poison".
 func subscriber() app.Program {
-	return app.Program{Name: "subscriber", Types: []string{"event"}, Handler: worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
-		if strings.Contains(string(m.Body), "poison") {
-			return worker.Effects{}, worker.Reject("Poison", context.Canceled)
-		}
-		return worker.Create(worker.Document{Type: "event", Content: m.Body}), nil
-	})}
+	return app.Program{
+		Name:  "subscriber",
+		Types: []string{"event"},
+		Handler: worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
+			if strings.Contains(string(m.Body), "poison") {
+				return worker.Effects{}, worker.Reject("Poison", context.Canceled)
+			}
+			return worker.Create(worker.Document{Type: "event", Content: m.Body}), nil
+		}),
+	}
 }
 
 func newTopic(t *testing.T) *apptest.Env {
 	t.Helper()
 	return apptest.Start(t, func(o *testenv.Options) {
-		o.Config, o.Queue = strings.NewReader(oneTopic), "order-events/Subscriptions/billing"
+		o.Config = strings.NewReader(oneTopic)
+		o.Queue = "order-events/Subscriptions/billing"
 	})
 }
 
@@ -52,7 +58,8 @@ func TestSubscriptions_EachProcessAMessage(t *testing.T) {
 	waitDrained("order-events/Subscriptions/billing")
 	waitDrained("order-events/Subscriptions/shipping")
 	one, other := billing.Stop(), shipping.Stop()
-	require.Equal(t, []int{1, 2, 1, 2}, []int{one["created"], one["duplicate"], other["created"], other["duplicate"]}, "each once, in one container")
+	require.Equal(t, []int{1, 2, 1, 2}, []int{one["created"], one["duplicate"], other["created"], other["duplicate"]},
+		"each once, in one container")
 	require.Len(t, env.Services.Stored(), 2)
 	require.Contains(t, env.Run(subscriber(), "get", "e-1"), "~for.billing.e-1", "the subscription is the consumer")
 	require.Contains(t, env.Run(subscriber(), "get", "e-1", "--subscription", "shipping"), "~for.shipping.e-1")
@@ -68,6 +75,7 @@ func TestSubscriptions_SupportReview(t *testing.T) {
 	list := env.Run(subscriber(), "deadletter", "list")
 	require.Contains(t, list, "never-applied")
 	require.Contains(t, list, "Poison")
+
 	show := env.Run(subscriber(), "deadletter", "show", "1")
 	require.Contains(t, show, "A copy would reach every subscription of the topic order-events")
 	code, _, stderr := env.Command(subscriber(), "", "deadletter", "resubmit", "1", "--reason", "test")
@@ -88,6 +96,7 @@ func TestSend_UsesTheSubscriptionsTopic(t *testing.T) {
 	code, stdout, stderr := env.Command(subscriber(), `{"message_id":"e-1","body":{"n":1}}`, "send")
 	require.Zero(t, code, stderr)
 	require.Contains(t, stdout, "sent to order-events")
+
 	for _, name := range []string{"billing", "shipping"} {
 		c, err := env.Services.Broker.Counts("order-events/Subscriptions/" + name)
 		require.NoError(t, err)

@@ -28,14 +28,27 @@ func TestTelemetry_IsOptIn(t *testing.T) {
 		want    []string
 	}{
 		{"nothing is set", nil, nil},
-		{"the exporter of one", []string{"OTEL_TRACES_EXPORTER=console"}, []string{"TRACES"}},
-		{"the endpoint of one", []string{"OTEL_EXPORTER_OTLP_METRICS_ENDPOINT=http://127.0.0.1:4318"}, []string{"METRICS"}},
-		{"the endpoint of all", []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318"}, []string{"TRACES", "METRICS", "LOGS"}},
-		{"the endpoint of all but one", []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318", "OTEL_LOGS_EXPORTER=none"}, []string{"TRACES", "METRICS"}},
-		{"an empty endpoint", []string{"OTEL_EXPORTER_OTLP_ENDPOINT="}, nil},
-		{"the SDK is off", []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318", "OTEL_SDK_DISABLED=true"}, nil},
-		{"something else is set", []string{"OTEL_SERVICE_NAME=orders"}, nil},
-		{"none is no exporter", []string{"OTEL_TRACES_EXPORTER=none"}, nil},
+		{"exporter for one signal", []string{"OTEL_TRACES_EXPORTER=console"}, []string{"TRACES"}},
+		{
+			"endpoint for one signal", []string{"OTEL_EXPORTER_OTLP_METRICS_ENDPOINT=http://127.0.0.1:4318"},
+			[]string{"METRICS"},
+		},
+		{
+			"shared endpoint", []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318"},
+			[]string{"TRACES", "METRICS", "LOGS"},
+		},
+		{
+			"shared endpoint with logs disabled",
+			[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318", "OTEL_LOGS_EXPORTER=none"},
+			[]string{"TRACES", "METRICS"},
+		},
+		{"empty endpoint", []string{"OTEL_EXPORTER_OTLP_ENDPOINT="}, nil},
+		{
+			"the SDK is off", []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318", "OTEL_SDK_DISABLED=true"},
+			nil,
+		},
+		{"unrelated variable", []string{"OTEL_SERVICE_NAME=orders"}, nil},
+		{"exporter none", []string{"OTEL_TRACES_EXPORTER=none"}, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -52,11 +65,13 @@ func TestTelemetry_IsOptIn(t *testing.T) {
 
 func TestTelemetry_EnablesSignalsSeparately(t *testing.T) {
 	t.Setenv("OTEL_TRACES_EXPORTER", "console")
-	tm, err := newTelemetry(t.Context(), system{testProgram(), Process{Environ: []string{"OTEL_TRACES_EXPORTER=console"}}})
+	tm, err := newTelemetry(t.Context(),
+		system{testProgram(), Process{Environ: []string{"OTEL_TRACES_EXPORTER=console"}}})
 	require.NoError(t, err)
 	require.NotNil(t, tm.tracers)
 	require.Nil(t, tm.meters)
 	require.Nil(t, tm.logs)
+
 	tm.flush()
 }
 
@@ -73,22 +88,25 @@ func TestTelemetry_ReportsAllUnknownExporters(t *testing.T) {
 	}
 }
 
-// The handlers of OpenTelemetry are globals, so this test does not run beside others.
+// Not parallel: OpenTelemetry's handlers are global.
 func TestTelemetry_LogsExportErrors(t *testing.T) {
 	var out bytes.Buffer
 	reportTelemetryFaults(config{logFormat: formatJSON}.logger(&out))
 	defer reportTelemetryFaults(slog.New(slog.DiscardHandler))
-	otel.Handle(errors.New("the collector is away"))
+	otel.Handle(errors.New("collector unavailable"))
 	var line map[string]any
 	require.NoError(t, json.Unmarshal(out.Bytes(), &line))
 	require.Equal(t, "telemetry export failed", line["msg"])
-	require.Equal(t, "the collector is away", line["error"])
+	require.Equal(t, "collector unavailable", line["error"])
 }
 
 func TestTelemetry_FlushIsBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		silent := &telemetry{log: slog.New(slog.DiscardHandler), stop: []func(context.Context) error{func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }}}
+		silent := &telemetry{
+			log:  slog.New(slog.DiscardHandler),
+			stop: []func(context.Context) error{func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }},
+		}
 		began := time.Now()
 		silent.flush()
 		require.Equal(t, flushTimeout, time.Since(began))
@@ -112,7 +130,7 @@ func (c *collector) Export(_ context.Context, records []sdklog.Record) error {
 func (c *collector) Shutdown(context.Context) error   { return nil }
 func (c *collector) ForceFlush(context.Context) error { return nil }
 
-// exporting is a logger that also exports, with what is written and what is exported.
+// exporting returns a logger, its local output and its exported records.
 func exporting(c config) (*slog.Logger, *bytes.Buffer, *collector) {
 	var out bytes.Buffer
 	sink := &collector{}
@@ -135,6 +153,7 @@ func TestTelemetry_LogsRespectLevel(t *testing.T) {
 			logger, out, sink := exporting(config{logLevel: tt.level, logFormat: formatJSON})
 			logger = logger.With(slog.String("queue", "orders"))
 			require.Equal(t, tt.level == slog.LevelDebug, logger.Enabled(t.Context(), slog.LevelDebug))
+
 			for _, level := range []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelError} {
 				logger.LogAttrs(t.Context(), level, "line")
 			}
@@ -166,10 +185,22 @@ func TestLogs_CanHashDetails(t *testing.T) {
 		attrs      []slog.Attr
 		shown      bool
 	}{
-		{"shown by default", detailText, []slog.Attr{slog.String("message_id", "1"), slog.String("detail", "They differ at /iban.")}, true},
-		{"hidden for a message", detailHash, []slog.Attr{slog.String("message_id", "1"), slog.String("detail", "They differ at /iban.")}, false},
-		{"hidden for a message without an id", detailHash, []slog.Attr{slog.Int("sequence_number", 1), slog.String("detail", "They differ at /iban.")}, false},
-		{"shown for a part that is not ready", detailHash, []slog.Attr{slog.String("event", "not_ready"), slog.String("detail", "They differ at /iban.")}, true},
+		{
+			"shown by default", detailText,
+			[]slog.Attr{slog.String("message_id", "1"), slog.String("detail", "They differ at /iban.")}, true,
+		},
+		{
+			"hidden for a message", detailHash,
+			[]slog.Attr{slog.String("message_id", "1"), slog.String("detail", "They differ at /iban.")}, false,
+		},
+		{
+			"hidden for a message without an id", detailHash,
+			[]slog.Attr{slog.Int("sequence_number", 1), slog.String("detail", "They differ at /iban.")}, false,
+		},
+		{
+			"shown for a part that is not ready", detailHash,
+			[]slog.Attr{slog.String("event", "not_ready"), slog.String("detail", "They differ at /iban.")}, true,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

@@ -8,8 +8,7 @@ import (
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
-// BenchmarkCompute hashes an order as programs write them, and one whose members are out of order
-// at every level that admission takes.
+// BenchmarkCompute hashes a typical order, and one that is unsorted at every permitted depth.
 func BenchmarkCompute(b *testing.B) {
 	line := `{"sku":"SKU-000001","name":"Widget, 10 cm, \"blue\"","quantity":3,"price":19.99,"gift":false,"note":null}`
 	deep := strings.Repeat(`{"n":0,"m":`, 126) + list(line, 16<<10) + strings.Repeat(`,"a":0}`, 126)

@@ -113,19 +113,32 @@ func TestCompare_CostIgnoresPathLength(t *testing.T) {
 
 	half := strings.Repeat("n", hostileSize/2)
 	for name, pair := range map[string][2]string{
-		"one long name":            {nest(1, hostileSize/2, list("1", hostileSize/2)), nest(1, hostileSize/2, list("1", hostileSize/2-2)+" ")},
-		"many long names":          {nest(120, hostileSize/240, list("1", hostileSize/2)), nest(120, hostileSize/240, list("2", hostileSize/2))},
-		"deep":                     {nest(127, 7_000, list("1", hostileSize/2)), nest(127, 7_000, list("2", hostileSize/2))},
-		"equal":                    {nest(1, hostileSize/2, list("1", hostileSize/2)), nest(1, hostileSize/2, list("1.0", hostileSize))},
-		"small values":             {list("[]", hostileSize), list("{}", hostileSize)},
-		"a long name against many": {`{"` + half + `":1}`, "{" + names("n", hostileSize) + "}"},
-		"a long escaped name":      {`{"` + strings.Repeat(`\n`, hostileSize/2) + `":1}`, "{" + names(`\n`, hostileSize) + "}"},
-		"many alike names":         {"{" + names(half[:200], hostileSize) + "}", "{" + names(half[:200]+"x", hostileSize) + "}"},
+		"one long name": {
+			nest(1, hostileSize/2, list("1", hostileSize/2)), nest(1, hostileSize/2, list("1", hostileSize/2-2)+" "),
+		},
+		"many long names": {
+			nest(120, hostileSize/240, list("1", hostileSize/2)), nest(120, hostileSize/240, list("2", hostileSize/2)),
+		},
+		"deep": {
+			nest(127, 7_000, list("1", hostileSize/2)), nest(127, 7_000, list("2", hostileSize/2)),
+		},
+		"equal": {
+			nest(1, hostileSize/2, list("1", hostileSize/2)), nest(1, hostileSize/2, list("1.0", hostileSize)),
+		},
+		"small values":           {list("[]", hostileSize), list("{}", hostileSize)},
+		"long name against many": {`{"` + half + `":1}`, "{" + names("n", hostileSize) + "}"},
+		"long escaped name": {
+			`{"` + strings.Repeat(`\n`, hostileSize/2) + `":1}`, "{" + names(`\n`, hostileSize) + "}",
+		},
+		"many similar names": {
+			"{" + names(half[:200], hostileSize) + "}", "{" + names(half[:200]+"x", hostileSize) + "}",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var found []fingerprint.Difference
 			cost := allocated(func() { found = fingerprint.Compare([]byte(pair[0]), []byte(pair[1]), plain, 200) })
 			require.Equal(t, name != "equal", len(found) > 0)
+
 			for _, d := range found {
 				require.LessOrEqual(t, len(d.Path), fingerprint.MaxPath+len("…"))
 			}

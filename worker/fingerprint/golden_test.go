@@ -11,8 +11,8 @@ import (
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
-// golden is one line of testdata/parameters-v1.jsonl. The lines were made by another program than
-// this package, and none may ever change: documents with these hashes exist.
+// golden is one line of testdata/parameters-v1.jsonl, which an independent implementation
+// generated. The lines must never change, because stored documents have these hashes.
 type golden struct {
 	Name       string                 `json:"name"`
 	Parameters fingerprint.Parameters `json:"recipe"`
@@ -65,13 +65,30 @@ func TestVersion1_MatchesGoldenVectors(t *testing.T) {
 
 func TestParameters_StoredForm(t *testing.T) {
 	for text, parameters := range map[string]fingerprint.Parameters{
-		`{"v":1,"alg":"sha256","form":"json"}`:                               {Version: 1, Algorithm: "sha256", Form: "json"},
-		`{"v":1,"alg":"sha256","form":"json","ignore":["/a"],"only":["/b"]}`: {Version: 1, Algorithm: "sha256", Form: "json", Ignore: []string{"/a"}, Only: []string{"/b"}},
-		`{"v":1,"alg":"sha256","form":"json","part":"data","unwrap":true}`:   {Version: 1, Algorithm: "sha256", Form: "json", Part: "data", Unwrap: true},
+		`{"v":1,"alg":"sha256","form":"json"}`: {
+			Version:   1,
+			Algorithm: "sha256",
+			Form:      "json",
+		},
+		`{"v":1,"alg":"sha256","form":"json","ignore":["/a"],"only":["/b"]}`: {
+			Version:   1,
+			Algorithm: "sha256",
+			Form:      "json",
+			Ignore:    []string{"/a"},
+			Only:      []string{"/b"},
+		},
+		`{"v":1,"alg":"sha256","form":"json","part":"data","unwrap":true}`: {
+			Version:   1,
+			Algorithm: "sha256",
+			Form:      "json",
+			Part:      "data",
+			Unwrap:    true,
+		},
 	} {
 		written, err := json.Marshal(parameters)
 		require.NoError(t, err)
 		require.Equal(t, text, string(written))
+
 		var read fingerprint.Parameters
 		require.NoError(t, json.Unmarshal([]byte(text), &read))
 		require.Equal(t, parameters, read)

@@ -12,10 +12,10 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// hostileSize is the largest body that admission takes unless it is told otherwise.
+// hostileSize is admission's default body limit.
 const hostileSize = 1_900_000
 
-// allocated returns the bytes that f allocates in all, kept or not.
+// allocated returns the total bytes that f allocates.
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -50,6 +50,7 @@ func TestInexact_RejectsPathExpansion(t *testing.T) {
 				require.Equal(t, reason.TooLarge, p.Reason)
 				require.Equal(t, fingerprint.MaxExactBytes, p.Limit)
 				require.Contains(t, p.Cause, "also stored as strings")
+
 				t.Logf("%d bytes allocated: %v", cost, p)
 				require.Less(t, cost, uint64(16*hostileSize+4*fingerprint.MaxExactBytes))
 			})
@@ -62,6 +63,7 @@ func TestInexact_AcceptsUpToLimit(t *testing.T) {
 	found, err := fingerprint.Inexact([]byte(nest(1, 1000, list(number, 18*1900))), 0)
 	require.NoError(t, err)
 	require.Len(t, found, 1900)
+
 	_, err = fingerprint.Inexact([]byte(nest(1, 1000, list(number, 18*2100))), 0)
 	require.ErrorContains(t, err, fmt.Sprintf("the limit of %d bytes", fingerprint.MaxExactBytes))
 }
@@ -70,17 +72,20 @@ func TestRestore_CostIgnoresPathLength(t *testing.T) {
 	const original = "12345678901234567001"
 	half := strings.Repeat("n", hostileSize/2)
 	for name, body := range map[string]string{
-		"one long name":     nest(1, hostileSize/2, list("1", hostileSize/2)),
-		"many long names":   nest(120, hostileSize/240, list("1", hostileSize/2)),
-		"a long name again": `{"x":` + list(`{"`+strings.Repeat("n", 2_000)+`":1}`, hostileSize) + "}",
-		"alike numbers":     nest(1, hostileSize/2, list("12345678901234567000", hostileSize/2)),
-		"many objects":      `{"` + half + `":` + list(`{"x":12345678901234567000}`, hostileSize/2) + `}`,
-		"deep":              nest(127, 6_000, list("1", hostileSize/2)),
+		"one long name":      nest(1, hostileSize/2, list("1", hostileSize/2)),
+		"many long names":    nest(120, hostileSize/240, list("1", hostileSize/2)),
+		"repeated long name": `{"x":` + list(`{"`+strings.Repeat("n", 2_000)+`":1}`, hostileSize) + "}",
+		"similar numbers":    nest(1, hostileSize/2, list("12345678901234567000", hostileSize/2)),
+		"many objects":       `{"` + half + `":` + list(`{"x":12345678901234567000}`, hostileSize/2) + `}`,
+		"deep":               nest(127, 6_000, list("1", hostileSize/2)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, exact := range [][]fingerprint.Exact{
 				{{Path: "/x", Text: original}},
-				{{Path: "/" + half + "/0", Text: original}, {Path: "/" + half + "/x", Text: original}, {Path: "/" + half + "/47000", Text: original}},
+				{{Path: "/" + half + "/0", Text: original}, {Path: "/" + half + "/x", Text: original}, {
+					Path: "/" + half + "/47000",
+					Text: original,
+				}},
 			} {
 				cost := allocated(func() {
 					_, err := fingerprint.Restore([]byte(body), exact)
@@ -93,12 +98,11 @@ func TestRestore_CostIgnoresPathLength(t *testing.T) {
 	}
 }
 
-// TestCanonical_SortsNestedObjects needs no memory for a level, although its text is
-// moved at each.
+// Sorting moves the content at every level, but must not allocate per level.
 func TestCanonical_SortsNestedObjects(t *testing.T) {
 	const depth = fingerprint.MaxDepth - 6
 	for name, inner := range map[string]string{
-		"a long text":  `"` + strings.Repeat("x", hostileSize) + `"`,
+		"long string":  `"` + strings.Repeat("x", hostileSize) + `"`,
 		"many members": `{"z":0,"a":` + list(`{"z":0,"b":[{"q":1,"p":2}],"a":{}}`, hostileSize) + `}`,
 		"little":       "1",
 		"nothing":      "{}",
@@ -133,7 +137,7 @@ func TestCheck_LimitsDepth(t *testing.T) {
 			}
 			_, err := fingerprint.Restore(body, []fingerprint.Exact{{Path: "/a", Text: "1"}})
 			require.Equal(t, reason.TooDeep, problemOf(t, err).Reason)
-			require.NotEmpty(t, fingerprint.Compare(body, body, plain, 1), "they have no common form")
+			require.NotEmpty(t, fingerprint.Compare(body, body, plain, 1), "they have no canonical form")
 		}
 	}
 

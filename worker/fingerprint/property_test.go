@@ -19,8 +19,7 @@ import (
 
 var plain = fingerprint.Parameters{Version: 1, Algorithm: "sha256", Form: "json"}
 
-// TestCompute_IgnoresFormatting writes random values in two random spellings and asks for one hash, then
-// changes one value and asks for another.
+// Two random encodings of a value must hash alike, and a changed value must hash differently.
 func TestCompute_IgnoresFormatting(t *testing.T) {
 	random := rand.New(rand.NewPCG(38, 43))
 	for range 3_000 {
@@ -28,6 +27,7 @@ func TestCompute_IgnoresFormatting(t *testing.T) {
 		a, b := spell(random, v), spell(random, v)
 		require.Equal(t, hash(t, a), hash(t, b), "%s\n%s", a, b)
 		require.Empty(t, fingerprint.Compare(a, b, plain, 1), "%s\n%s", a, b)
+
 		other := spell(random, change(random, v))
 		require.NotEqual(t, hash(t, a), hash(t, other), "%s\n%s", a, other)
 		require.NotEmpty(t, fingerprint.Compare(a, other, plain, 1), "%s\n%s", a, other)
@@ -47,8 +47,7 @@ func TestCanonical_IsIdempotent(t *testing.T) {
 	}
 }
 
-// TestRestore_RoundTripsThroughFloat64 rounds every number like a store, and restores them from
-// the list kept beside.
+// Rounds every number as the store does, then restores it from the list of exact values.
 func TestRestore_RoundTripsThroughFloat64(t *testing.T) {
 	random := rand.New(rand.NewPCG(2, 3))
 	restored := 0
@@ -63,6 +62,7 @@ func TestRestore_RoundTripsThroughFloat64(t *testing.T) {
 		back, err := fingerprint.Restore(rounded, exact)
 		require.NoError(t, err)
 		require.Equal(t, hash(t, body), hash(t, back), "%s\n%s", body, back)
+
 		restored += len(exact)
 		if len(exact) == 0 {
 			require.Equal(t, hash(t, body), hash(t, rounded))
@@ -72,14 +72,17 @@ func TestRestore_RoundTripsThroughFloat64(t *testing.T) {
 	require.Positive(t, restored)
 }
 
-// FuzzCheck holds Check and the canonical form against encoding/json: what is refused as bad JSON
-// is bad JSON, and what is accepted keeps its exact value.
+// FuzzCheck compares Check and the canonical form with encoding/json: input rejected as malformed
+// must be malformed, and accepted input must keep its exact value.
 func FuzzCheck(f *testing.F) {
 	for _, g := range goldens(f) {
 		f.Add(g.bytes())
 	}
 
-	for _, s := range []string{`{"a":1,"a":1}`, `{"b":1,"a":1,"b":1}`, `"\ud800"`, `[NaN]`, `[1e400]`, `[1,]`, `{"a":1}{}`, "\xff", `[0e999999999999999999999]`, `[[[`} {
+	for _, s := range []string{
+		`{"a":1,"a":1}`, `{"b":1,"a":1,"b":1}`, `"\ud800"`, `[NaN]`, `[1e400]`, `[1,]`, `{"a":1}{}`, "\xff",
+		`[0e999999999999999999999]`, `[[[`,
+	} {
 		f.Add([]byte(s))
 	}
 
@@ -88,6 +91,7 @@ func FuzzCheck(f *testing.F) {
 		if err != nil {
 			p := problemOf(t, err)
 			require.LessOrEqual(t, p.Offset, int64(len(body)))
+
 			switch p.Reason {
 			case reason.NotJSON:
 				require.False(t, json.Valid(body))
@@ -112,7 +116,7 @@ func FuzzCheck(f *testing.F) {
 	})
 }
 
-// FuzzCompare asks for a difference exactly when the hashes differ.
+// FuzzCompare requires a difference if and only if the hashes differ.
 func FuzzCompare(f *testing.F) {
 	f.Add([]byte(`{"a":1,"b":[1,2]}`), []byte(`{"b":[1,2],"a":1.0}`), "", "")
 	f.Add([]byte(`{"t":1,"b":[1,2]}`), []byte(`{"b":[1,3],"t":2}`), "/t", "")
@@ -147,7 +151,7 @@ func hash(t *testing.T, body []byte) string {
 	return f.Hash
 }
 
-// number and object keep what the spelling may vary.
+// number and object are values with several possible encodings.
 type number struct{ coefficient, exponent int64 }
 type object map[string]any
 
@@ -183,7 +187,7 @@ func randomString(r *rand.Rand) string {
 	return b.String()
 }
 
-// spell writes a value as JSON in one of its spellings.
+// spell returns a random JSON encoding of a value.
 func spell(r *rand.Rand, v any) []byte {
 	var b bytes.Buffer
 	spellInto(r, &b, v)

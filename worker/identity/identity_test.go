@@ -20,40 +20,58 @@ func TestDocumentID_EveryKind(t *testing.T) {
 		key  identity.Key
 		want string
 	}{
-		{"an ordinary id is unchanged", identity.Text("1042"), "1042"},
-		{"a GUID is unchanged", identity.Text("7c1e2f64-2f8e-4a40-9a0c-0305e82c3301"), "7c1e2f64-2f8e-4a40-9a0c-0305e82c3301"},
-		{"an id of 128 letters is unchanged", identity.Text(strings.Repeat("A", 128)), strings.Repeat("A", 128)},
-		{"harmless punctuation is unchanged", identity.Text("urn:order-17_a.b+c=d&e$f@g"), "urn:order-17_a.b+c=d&e$f@g"},
+		{"ordinary id is unchanged", identity.Text("1042"), "1042"},
+		{
+			"GUID is unchanged", identity.Text("7c1e2f64-2f8e-4a40-9a0c-0305e82c3301"),
+			"7c1e2f64-2f8e-4a40-9a0c-0305e82c3301",
+		},
+		{"id of 128 letters is unchanged", identity.Text(strings.Repeat("A", 128)), strings.Repeat("A", 128)},
+		{
+			"harmless punctuation is unchanged", identity.Text("urn:order-17_a.b+c=d&e$f@g"),
+			"urn:order-17_a.b+c=d&e$f@g",
+		},
 		{"case is kept", identity.Text("aBc"), "aBc"},
-		{"a slash is escaped", identity.Text("PO/2024/0017"), "PO~2F2024~2F0017"},
-		{"a backslash is escaped", identity.Text(`a\b`), "a~5Cb"},
+		{"slash is escaped", identity.Text("PO/2024/0017"), "PO~2F2024~2F0017"},
+		{"backslash is escaped", identity.Text(`a\b`), "a~5Cb"},
 		{"hash and question mark are escaped", identity.Text("order#1?x=2"), "order~231~3Fx=2"},
-		{"a percent sign is escaped", identity.Text("a%20b"), "a~2520b"},
-		{"a quote is escaped", identity.Text(`victim","x":"y`), "victim~22~2C~22x~22:~22y"},
-		{"a trailing blank is escaped", identity.Text("12345 "), "12345~20"},
-		{"a line end is escaped", identity.Text("12345\r\n"), "12345~0D~0A"},
-		{"a no-break space is escaped", identity.Text("12345\u00a0"), "12345~C2~A0"},
-		{"a tilde is escaped", identity.Text("~2F"), "~7E2F"},
-		{"text that looks like a form is escaped", identity.Text("~ulong.42"), "~7Eulong.42"},
-		{"a dot is escaped", identity.Text("."), "~2E"},
+		{"percent sign is escaped", identity.Text("a%20b"), "a~2520b"},
+		{"quote is escaped", identity.Text(`victim","x":"y`), "victim~22~2C~22x~22:~22y"},
+		{"trailing space is escaped", identity.Text("12345 "), "12345~20"},
+		{"line end is escaped", identity.Text("12345\r\n"), "12345~0D~0A"},
+		{"no-break space is escaped", identity.Text("12345\u00a0"), "12345~C2~A0"},
+		{"tilde is escaped", identity.Text("~2F"), "~7E2F"},
+		{"tag-like string is escaped", identity.Text("~ulong.42"), "~7Eulong.42"},
+		{"dot is escaped", identity.Text("."), "~2E"},
 		{"two dots are escaped", identity.Text(".."), "~2E~2E"},
 		{"three dots are harmless", identity.Text("..."), "..."},
-		{"an accented letter is escaped", identity.Text("\u00e9"), "~C3~A9"},
+		{"accented letter is escaped", identity.Text("\u00e9"), "~C3~A9"},
 		{"the same letter in two code points is another id", identity.Text("e\u0301"), "e~CC~81"},
 		{"invalid UTF-8 stays distinct from its replacement", identity.Text("\xff"), "~FF"},
 		{"the replacement character has its own bytes", identity.Text("\ufffd"), "~EF~BF~BD"},
-		{"an AMQP number has its own form", identity.Key{Kind: identity.Ulong, Value: "42"}, "~ulong.42"},
-		{"an AMQP uuid has its own form", identity.Key{Kind: identity.UUID, Value: "3f2504e0-4f89-41d3-9a0c-0305e82c3301"},
+		{"AMQP number has its own form", identity.Key{Kind: identity.Ulong, Value: "42"}, "~ulong.42"},
+		{"AMQP uuid has its own form", identity.Key{Kind: identity.UUID, Value: "3f2504e0-4f89-41d3-9a0c-0305e82c3301"},
 			"~uuid.3f2504e0-4f89-41d3-9a0c-0305e82c3301"},
 		{"AMQP binary has its own form", identity.Key{Kind: identity.Binary, Value: "00ff10"}, "~binary.00ff10"},
-		{"a JSON number has its own form", identity.Key{Kind: identity.Number, Value: "42"}, "~number.42"},
-		{"a CloudEvent has its source before its id", identity.Key{Kind: identity.CloudEvent, Source: "/shop.a", Value: "e.1"},
-			"~event.~2Fshop~2Ea.e.1"},
-		{"a consumer comes first", identity.Key{Consumer: "bill.ing", Kind: identity.String, Value: "1.2"}, "~for.bill~2Eing.1.2"},
-		{"a consumer comes first of a typed id", identity.Key{Consumer: "b", Kind: identity.Ulong, Value: "1"}, "~for.b.~ulong.1"},
-		{"an empty value does not address the feed", identity.Text(""), "~odd..string.."},
-		{"an unknown kind has a form too", identity.Key{Kind: "x", Value: "1"}, "~odd..x..1"},
-		{"a source that does not belong has a form too", identity.Key{Kind: identity.String, Source: "s", Value: "1"}, "~odd..string.s.1"},
+		{"JSON number has its own form", identity.Key{Kind: identity.Number, Value: "42"}, "~number.42"},
+		{"CloudEvent has its source before its id", identity.Key{
+			Kind:   identity.CloudEvent,
+			Source: "/shop.a",
+			Value:  "e.1",
+		}, "~event.~2Fshop~2Ea.e.1"},
+		{
+			"consumer comes first", identity.Key{Consumer: "bill.ing", Kind: identity.String, Value: "1.2"},
+			"~for.bill~2Eing.1.2",
+		},
+		{
+			"consumer precedes a typed ID", identity.Key{Consumer: "b", Kind: identity.Ulong, Value: "1"},
+			"~for.b.~ulong.1",
+		},
+		{"empty value does not address the feed", identity.Text(""), "~odd..string.."},
+		{"unknown kind uses the odd tag", identity.Key{Kind: "x", Value: "1"}, "~odd..x..1"},
+		{
+			"stray source uses the odd tag", identity.Key{Kind: identity.String, Source: "s", Value: "1"},
+			"~odd..string.s.1",
+		},
 	}
 
 	for _, tt := range tests {
@@ -82,13 +100,16 @@ func TestDocumentID_HashesLongKeys(t *testing.T) {
 	}
 
 	require.Len(t, ids, 7)
-	require.Equal(t, strings.Repeat("A", 200), identity.Text(strings.Repeat("A", 200)).DocumentID(), "the bound itself is no digest")
+	require.Equal(t, strings.Repeat("A", 200), identity.Text(strings.Repeat("A", 200)).DocumentID(),
+		"an ID at the limit is not hashed")
 }
 
 func TestParseDocumentID_RejectsInvalidIDs(t *testing.T) {
 	for _, id := range []string{
-		"", ".", "..", "a/b", "a b", "~", "~2", "~2f", "~41", "a~2Eb", "~ulong", "~for.x", "~for..1", "~event.x", "~odd.a.b.c", "~odd..string..1",
-		"~sha256.00", "~sha256." + strings.Repeat("G", 64), "1042~part.line-1", "~part-sha256." + strings.Repeat("0", 64), "é", "~lower.1",
+		"", ".", "..", "a/b", "a b", "~", "~2", "~2f", "~41", "a~2Eb", "~ulong", "~for.x", "~for..1", "~event.x",
+		"~odd.a.b.c", "~odd..string..1",
+		"~sha256.00", "~sha256." + strings.Repeat("G", 64), "1042~part.line-1",
+		"~part-sha256." + strings.Repeat("0", 64), "é", "~lower.1",
 		strings.Repeat("A", 201),
 	} {
 		_, err := identity.ParseDocumentID(id)
@@ -96,11 +117,12 @@ func TestParseDocumentID_RejectsInvalidIDs(t *testing.T) {
 	}
 }
 
-// TestDocumentID_DigestsAreStable holds ids that are stored and sent. A new digest would make each such
-// message new.
+// These IDs are stored and sent. Changing a digest would make processed messages look new.
 func TestDocumentID_DigestsAreStable(t *testing.T) {
-	require.Equal(t, "~sha256.ebf0ead0a3b837bc388d6a36c93833fff64a0a8bc8198fc0f1b7b5031dddd254", identity.Text(strings.Repeat("k", 201)).DocumentID())
-	require.Equal(t, "~part-sha256.a05fde107da506d796e4d00ac592ace2d1904b5f5d4f6fd6bce3f28849fff6cb", identity.PartDocumentID("1042", strings.Repeat("x", 250)))
+	require.Equal(t, "~sha256.ebf0ead0a3b837bc388d6a36c93833fff64a0a8bc8198fc0f1b7b5031dddd254",
+		identity.Text(strings.Repeat("k", 201)).DocumentID())
+	require.Equal(t, "~part-sha256.a05fde107da506d796e4d00ac592ace2d1904b5f5d4f6fd6bce3f28849fff6cb",
+		identity.PartDocumentID("1042", strings.Repeat("x", 250)))
 	require.Equal(t, "~message-sha256.7a6f244fd746b79a5419c0d4a8c3892ec041075aed4ba02eded7c64c66bc13c4",
 		identity.OutgoingMessageID("1042", strings.Repeat("x", 120)))
 }
@@ -117,9 +139,10 @@ func TestPartDocumentID(t *testing.T) {
 		require.LessOrEqual(t, len(id), identity.MaxPartID)
 		require.Equal(t, id, url.PathEscape(id))
 		require.False(t, seen[id], "part %q", part)
+
 		seen[id] = true
 		_, err := identity.ParseDocumentID(id)
-		require.ErrorIs(t, err, identity.ErrNotKeyID, "a part is no key")
+		require.ErrorIs(t, err, identity.ErrNotKeyID, "a part ID is not a key ID")
 		require.True(t, identity.Reserved(id))
 	}
 
@@ -165,11 +188,10 @@ func TestDocumentID_IsInjective(t *testing.T) {
 		requireKeyOf(t, k)
 	}
 
-	require.Greater(t, len(ids), 10_000, "the keys must differ for the test to mean something")
+	require.Greater(t, len(ids), 10_000, "too few distinct keys for a meaningful test")
 }
 
-// FuzzDocumentID looks for a key that is lost on the way to its id and back, and for two keys that
-// meet.
+// FuzzDocumentID checks that keys round-trip through their IDs and never collide.
 func FuzzDocumentID(f *testing.F) {
 	f.Add("", "string", "1042", "", "", "string", "1042 ", "")
 	f.Add("", "string", "~ulong.42", "", "", "ulong", "42", "")
@@ -195,7 +217,7 @@ func FuzzDocumentID(f *testing.F) {
 	})
 }
 
-// requireKeyOf holds an id to all that is promised of it.
+// requireKeyOf asserts all invariants of a document ID.
 func requireKeyOf(t *testing.T, k identity.Key) {
 	t.Helper()
 	id := k.DocumentID()
@@ -205,6 +227,7 @@ func requireKeyOf(t *testing.T, k identity.Key) {
 	require.Equal(t, "/docs/"+id, path.Join("/docs", id), "the id must not address another resource")
 	require.NotContains(t, id, "~part")
 	require.False(t, identity.Reserved(id), "an entity may have the id of a key")
+
 	back, err := identity.ParseDocumentID(id)
 	if strings.HasPrefix(id, "~sha256.") {
 		require.ErrorIs(t, err, identity.ErrDigest)
@@ -216,7 +239,10 @@ func requireKeyOf(t *testing.T, k identity.Key) {
 }
 
 func randomKey(r *rand.Rand) identity.Key {
-	kinds := []identity.Kind{identity.String, identity.String, identity.Ulong, identity.UUID, identity.Binary, identity.Number, identity.CloudEvent, "", "for"}
+	kinds := []identity.Kind{
+		identity.String, identity.String, identity.Ulong, identity.UUID, identity.Binary, identity.Number,
+		identity.CloudEvent, "", "for",
+	}
 	k := identity.Key{Kind: kinds[r.IntN(len(kinds))], Value: randomText(r), Consumer: randomText(r)}
 	if r.IntN(2) == 0 {
 		k.Consumer = ""
@@ -228,7 +254,10 @@ func randomKey(r *rand.Rand) identity.Key {
 }
 
 func randomText(r *rand.Rand) string {
-	pieces := []string{"~", ".", "2", "E", "e", "~2E", "/", " ", "\x00", "\xff", "é", "for", "~for.", "ulong", "~ulong.", "~part.", "(", ")", `"`, `\`, "event", "/////////////////////////////////////////"}
+	pieces := []string{
+		"~", ".", "2", "E", "e", "~2E", "/", " ", "\x00", "\xff", "é", "for", "~for.", "ulong", "~ulong.", "~part.",
+		"(", ")", `"`, `\`, "event", "/////////////////////////////////////////",
+	}
 	var b strings.Builder
 	for range r.IntN(5) {
 		b.WriteString(pieces[r.IntN(len(pieces))])

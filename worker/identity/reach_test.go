@@ -15,9 +15,8 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// TestDocumentID_IsAddressableBySDK lets the unmodified client create, read, replace, batch
-// and delete the documents of keys that were made to break it, against an account that checks
-// signatures and refuses what the service's routing gateway refuses.
+// The SDK creates, reads, replaces, batches and deletes documents with adversarial keys. The
+// emulator verifies signatures and rejects the same IDs as the service's gateway.
 func TestDocumentID_IsAddressableBySDK(t *testing.T) {
 	container, account := newContainer(t)
 	keys := oddKeys()
@@ -30,12 +29,13 @@ func TestDocumentID_IsAddressableBySDK(t *testing.T) {
 		require.NoError(t, err, "create a part of %s", k)
 	}
 
-	require.Equal(t, 2*len(keys), account.Count("shop", "orders"), "each key has documents of its own")
+	require.Equal(t, 2*len(keys), account.Count("shop", "orders"), "each key has separate documents")
 	for _, k := range keys {
 		id := k.DocumentID()
 		pk := azcosmos.NewPartitionKeyString(id)
 		require.Equal(t, k.String(), read(t, container, id, id).Key)
 		require.Equal(t, k.String(), read(t, container, id, identity.PartDocumentID(id, "line/1")).Key)
+
 		_, err := container.ReplaceItem(t.Context(), pk, id, document(t, id, k, 2), nil)
 		require.NoError(t, err, "replace %s", k)
 		batch := container.NewTransactionalBatch(pk)
@@ -51,7 +51,8 @@ func TestDocumentID_IsAddressableBySDK(t *testing.T) {
 		id := k.DocumentID()
 		_, err := container.DeleteItem(t.Context(), azcosmos.NewPartitionKeyString(id), id, nil)
 		require.NoError(t, err, "delete %s", k)
-		require.Equal(t, 2*len(keys)-i-1, account.Count("shop", "orders"), "only its own document went with %s", k)
+		require.Equal(t, 2*len(keys)-i-1, account.Count("shop", "orders"), "deleting %s must remove only its document",
+			k)
 	}
 
 	require.Empty(t, account.Refusals())
@@ -87,11 +88,12 @@ func newContainer(t *testing.T) (*azcosmos.ContainerClient, *cosmosdb.Account) {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, account.Close()) })
 	require.NoError(t, account.CreateDatabase("shop"))
-	require.NoError(t, account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "orders", PartitionKey: []string{"/orderId"}}))
+	require.NoError(t,
+		account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "orders", PartitionKey: []string{"/orderId"}}))
 	credential, err := azcosmos.NewKeyCredential(account.Key())
 	require.NoError(t, err)
 
-	// The client caches by host name, so the test has one of its own.
+	// The client caches by host name, so the test uses a unique one.
 	client, err := azcosmos.NewClientWithKey("http://identity.test:8081", credential,
 		&azcosmos.ClientOptions{ClientOptions: policy.ClientOptions{Transport: account.Transport()}})
 	require.NoError(t, err)
@@ -111,9 +113,12 @@ func oddKeys() []identity.Key {
 	}
 
 	for _, text := range []string{
-		"1042", ".", "..", "...", "PO/2024/0017", "order#1?x=2", "order", "order#1", "12345", "12345 ", " 12345", "12345\t", "12345\r\n", "12345\u00a0",
-		"user@example.test", "Ard Accès", "a`b", "請求-1", "😀", "e\u0301", "é", `a\b`, `victim","x":"y`, `\u0041`, "%2F", "~2F", "a%20b", "\x00", "\x7f", "\xff",
-		"~ulong.42", "~for.a.b", "../../colls/orders", "docs", strings.Repeat("A", 128), strings.Repeat("/", 128), strings.Repeat("請", 128),
+		"1042", ".", "..", "...", "PO/2024/0017", "order#1?x=2", "order", "order#1", "12345", "12345 ", " 12345",
+		"12345\t", "12345\r\n", "12345\u00a0",
+		"user@example.test", "Ard Accès", "a`b", "請求-1", "😀", "e\u0301", "é", `a\b`, `victim","x":"y`, `\u0041`, "%2F",
+		"~2F", "a%20b", "\x00", "\x7f", "\xff",
+		"~ulong.42", "~for.a.b", "../../colls/orders", "docs", strings.Repeat("A", 128), strings.Repeat("/", 128),
+		strings.Repeat("請", 128),
 		strings.Repeat("A", 200), strings.Repeat("A", 201), "+", "a+b", "a b", "&=$@:", "",
 	} {
 		add(identity.Text(text))

@@ -25,6 +25,7 @@ func codes(t *testing.T) []string {
 			for _, v := range spec.Values {
 				literal, ok := v.(*ast.BasicLit)
 				require.True(t, ok, "a reason is a literal code")
+
 				code, err := strconv.Unquote(literal.Value)
 				require.NoError(t, err)
 				out = append(out, code)
@@ -42,6 +43,7 @@ func TestCodes_AreDistinctAndShort(t *testing.T) {
 	for _, code := range codes(t) {
 		require.Regexp(t, regexp.MustCompile(`^[A-Z][A-Za-z0-9]{2,39}$`), code)
 		require.False(t, seen[code], code)
+
 		seen[code] = true
 	}
 }
@@ -50,7 +52,7 @@ func TestCodes_AreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reason-codes.md")
 	require.NoError(t, err)
 	for _, code := range codes(t) {
-		require.Contains(t, string(page), "\n| `"+code+"` | ", "the table of reasons lacks it")
+		require.Contains(t, string(page), "\n| `"+code+"` | ", "the code is not documented")
 	}
 }
 

@@ -33,7 +33,7 @@ func principal(provider, name string, roles ...string) string {
 }
 
 // startBehindProxy serves the UI behind a proxy at which /login?role=R signs in as R@example.org.
-func startBehindProxy(t *testing.T) (*world, *signInProxy) {
+func startBehindProxy(t *testing.T) (*fixture, *signInProxy) {
 	t.Helper()
 
 	proxy := &signInProxy{Server: httptest.NewUnstartedServer(nil)}
@@ -94,9 +94,9 @@ func TestContainerApps_RequiresIdentityAndRole(t *testing.T) {
 
 func TestContainerApps_UserWithoutRoleSeesNothing(t *testing.T) {
 	w, _ := startBehindProxy(t)
-	w.story()
+	w.seedVerdicts()
 
-	status, body := w.stranger().get("/login?role=None")
+	status, body := w.anonymous().get("/login?role=None")
 	require.Equal(t, http.StatusForbidden, status)
 	require.Contains(t, body, page.ReaderRole)
 	require.NotContains(t, body, "orders")
@@ -104,15 +104,15 @@ func TestContainerApps_UserWithoutRoleSeesNothing(t *testing.T) {
 
 func TestContainerApps_IgnoresHeadersWithoutPlatformAuthentication(t *testing.T) {
 	w, proxy := startBehindProxy(t)
-	w.story()
+	w.seedVerdicts()
 	proxy.disabled.Store(true)
 
-	status, body := w.stranger().do(http.MethodGet, "/messages/2", nil, func(r *http.Request) {
+	status, body := w.anonymous().do(http.MethodGet, "/messages/2", nil, func(r *http.Request) {
 		r.Header.Set("X-MS-CLIENT-PRINCIPAL", principal("aad", "user", page.OperatorRole))
 	})
 	require.Equal(t, http.StatusServiceUnavailable, status)
 	require.NotContains(t, body, "1003")
 
-	status, _ = w.stranger().do(http.MethodGet, "/healthz", nil, func(r *http.Request) { r.Host = "probe" })
+	status, _ = w.anonymous().do(http.MethodGet, "/healthz", nil, func(r *http.Request) { r.Host = "probe" })
 	require.Equal(t, http.StatusOK, status)
 }

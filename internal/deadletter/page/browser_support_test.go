@@ -11,11 +11,11 @@ import (
 )
 
 // atEachWidth runs a scenario in a desktop and in a phone viewport.
-func atEachWidth(t *testing.T, scenario func(t *testing.T, w *world, b *browser)) {
+func atEachWidth(t *testing.T, scenario func(t *testing.T, w *fixture, b *browser)) {
 	for name, width := range map[string]int64{"desktop": 1360, "phone": 390} {
 		t.Run(name, func(t *testing.T) {
 			w, _ := startBehindProxy(t)
-			w.story()
+			w.seedVerdicts()
 			w.entry = "/login?role=Operator"
 
 			b := w.browse()
@@ -28,8 +28,9 @@ func atEachWidth(t *testing.T, scenario func(t *testing.T, w *world, b *browser)
 // inspect checks the page's layout and contrast, and takes a screenshot.
 func (b *browser) inspect(name string) {
 	b.t.Helper()
-	b.shoot(filepath.Base(b.t.Name()) + "-" + name)
-	require.Empty(b.t, b.cut(), name)
+	b.screenshot(filepath.Base(b.t.Name()) + "-" + name)
+	require.Empty(b.t, b.overflowing(), name)
+
 	b.contrast()
 }
 
@@ -46,7 +47,7 @@ func (b *browser) lookUp(key string) string {
 }
 
 func TestInABrowser_LookUpEditDiscardAndRestore(t *testing.T) {
-	atEachWidth(t, func(t *testing.T, w *world, b *browser) {
+	atEachWidth(t, func(t *testing.T, w *fixture, b *browser) {
 		require.Equal(t, "orders Dead lettered", b.lookUp("1003"))
 		b.follow(`.timeline a[href="/messages/2"]`)
 
@@ -55,6 +56,7 @@ func TestInABrowser_LookUpEditDiscardAndRestore(t *testing.T) {
 		b.fill("#body", `{"orderId":"1003","amount":15}`)
 		b.follow("#show-changes")
 		require.Regexp(t, `(?s)/amount.*12\.5.*15`, b.text("#preview"))
+
 		b.inspect("edit")
 
 		b.fill("#why", "ticket 12")
@@ -79,14 +81,15 @@ func TestInABrowser_LookUpEditDiscardAndRestore(t *testing.T) {
 		b.follow("#offer-reprocess button")
 		require.Equal(t, 1, w.mem.Creations("1004"))
 		require.Equal(t, "orders Committed", b.lookUp("1004"))
+
 		b.inspect("lookup")
-		b.fine()
+		b.requireNoProblems()
 	})
 }
 
 func TestInABrowser_ReaderIsDeniedAWrite(t *testing.T) {
 	simulation.Long(t)
-	atEachWidth(t, func(t *testing.T, w *world, b *browser) {
+	atEachWidth(t, func(t *testing.T, w *fixture, b *browser) {
 		// The operator role is withdrawn while a valid form is open.
 		b.open("/messages/2")
 		b.run(chromedp.Evaluate[chromedp.Void](`document.cookie = "role=Reader; path=/"`))
@@ -112,9 +115,9 @@ func TestInABrowser_OverviewFitsEachWidth(t *testing.T) {
 
 	for name, width := range map[string]int64{"desktop": 1360, "phone": 390} {
 		b.run(chromedp.EmulateViewport(width, 760))
-		b.shoot(name + "-overview")
-		require.Empty(t, b.cut())
+		b.screenshot(name + "-overview")
+		require.Empty(t, b.overflowing())
 		b.contrast()
 	}
-	b.fine()
+	b.requireNoProblems()
 }

@@ -31,15 +31,15 @@ var browsers = []string{"chromium", "chromium-browser", "google-chrome", "google
 type browser struct {
 	t        *testing.T
 	ctx      context.Context //nolint:containedctx // chromedp identifies the browser by it
-	w        *world
+	w        *fixture
 	mu       sync.Mutex
 	problems []string // guarded by mu
 }
 
-// browserTime limits one scenario.
-const browserTime = 2 * time.Minute
+// browserTimeout limits one scenario.
+const browserTimeout = 2 * time.Minute
 
-func (w *world) browse() *browser {
+func (w *fixture) browse() *browser {
 	w.t.Helper()
 	found := ""
 	for _, name := range browsers {
@@ -54,25 +54,26 @@ func (w *world) browse() *browser {
 		w.t.Skip("no browser is installed; on Debian: apt-get install -y chromium")
 	}
 
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(found), chromedp.NoSandbox, chromedp.WSURLReadTimeout(time.Minute), chromedp.WindowSize(1360, 900))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(found), chromedp.NoSandbox,
+		chromedp.WSURLReadTimeout(time.Minute), chromedp.WindowSize(1360, 900))
 	ctx, cancel := chromedp.NewExecAllocator(context.Background(), options...)
 	w.t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	w.t.Cleanup(cancel)
-	ctx, cancel = context.WithTimeout(ctx, browserTime)
+	ctx, cancel = context.WithTimeout(ctx, browserTimeout)
 	w.t.Cleanup(cancel)
 	b := &browser{t: w.t, ctx: ctx, w: w}
 	defer func() { b.open(w.key()) }()
 
 	// Record dialogs, script errors, CSP violations and failed requests.
-	require.NoError(w.t, chromedp.Listen(ctx, b.notice))
+	require.NoError(w.t, chromedp.Listen(ctx, b.recordProblem))
 	_, err := chromedp.Call(ctx, log.Enable, cdp.Empty{})
 	require.NoError(w.t, err)
 	return b
 }
 
-// notice is called on the goroutine that reads from the browser.
-func (b *browser) notice(e any) {
+// recordProblem is called on the goroutine that reads from the browser.
+func (b *browser) recordProblem(e any) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch e := e.(type) {
@@ -113,14 +114,14 @@ func (b *browser) follow(selector string) {
 	require.NoError(b.t, err)
 }
 
-// shoot saves a full-page screenshot if SCREENSHOTS names a directory.
-func (b *browser) shoot(name string) {
+// screenshot saves a full-page screenshot if SCREENSHOTS names a directory.
+func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	b.save(name, chromedp.FullScreenshot(100))
 }
 
-// picture saves the top of the page, for make screenshots.
-func (b *browser) picture(name string, height int64) {
+// screenshotTop saves the top of the page, for make screenshots.
+func (b *browser) screenshotTop(name string, height int64) {
 	b.t.Helper()
 	b.run(chromedp.EmulateViewport(1360, height))
 	b.save(name, chromedp.CaptureScreenshot())
@@ -136,8 +137,8 @@ func (b *browser) save(name string, picture chromedp.Action[[]byte]) {
 	require.NoError(b.t, os.WriteFile(filepath.Join(dir, name+".png"), ask(b, picture), 0o644))
 }
 
-// fine asserts that the browser reported no problems.
-func (b *browser) fine() {
+// requireNoProblems asserts that the browser reported no problems.
+func (b *browser) requireNoProblems() {
 	b.t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -147,43 +148,47 @@ func (b *browser) fine() {
 func TestInABrowser_FindAndReprocess(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
 	b.open("/")
-	b.shoot("list")
-	b.picture("docs-list", 900)
+	b.screenshot("list")
+	b.screenshotTop("docs-list", 900)
 	require.Contains(t, b.text("main"), "Dead letters")
+
 	b.follow(`a[href="/?verdict=never-applied"]`)
 	require.Equal(t, "Dead letters: never-applied", b.text("h1"))
 	b.follow(`tbody a[href="/messages/2"]`)
-	b.shoot("never-applied")
+	b.screenshot("never-applied")
 	require.Contains(t, b.text("h1"), "Dead letter 2")
 	require.Contains(t, b.text("main"), "This message was not applied")
 	require.Contains(t, b.text(`pre[aria-label="Message body"]`), `"name": "Grace"`)
+
 	b.run(chromedp.SendKeys(chromedp.CSS("#why-reprocess"), "ticket 7"))
 	b.follow(`form[action="/messages/2/reprocess"] button`)
-	b.shoot("outcome")
+	b.screenshot("outcome")
 	require.Contains(t, b.text(`[role="status"]`), "Done. The dead letter was archived and removed.")
 	require.Equal(t, 4, w.dead())
 	require.Equal(t, 1, w.mem.Creations("1003"))
+
 	b.run(chromedp.Reload())
 	require.Equal(t, 1, w.mem.Creations("1003"), "loading the outcome again does nothing")
 	b.follow(`a[rel="next"]`)
 	require.Contains(t, b.text("h1"), "Dead letter 3")
 	b.follow(`nav a[href="/history"]`)
-	b.shoot("history")
+	b.screenshot("history")
 	require.Contains(t, b.text("main"), "ticket 7")
-	b.fine()
+
+	b.requireNoProblems()
 }
 
 func TestInABrowser_CompareAndDiscardConflict(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
 	b.open("/messages/4")
-	b.shoot("conflict")
-	b.picture("docs-page", 1390)
+	b.screenshot("conflict")
+	b.screenshotTop("docs-page", 1390)
 	differences := b.text(`section[aria-labelledby="differences"]`)
 	for _, want := range []string{"/amount", "40", "55", "/customer/city", "Bern", "Chur", "/express", "/note"} {
 		require.Contains(t, differences, want)
@@ -198,64 +203,73 @@ func TestInABrowser_CompareAndDiscardConflict(t *testing.T) {
 	require.Contains(t, b.text(`[role="status"]`), "Done")
 	require.Equal(t, 4, w.dead())
 	require.Equal(t, 1, w.mem.Creations("1002"))
-	b.fine()
+
+	b.requireNoProblems()
 }
 
 func TestInABrowser_MarkupStaysText(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
-	for _, path := range []string{"/", "/messages/5", "/?reason=NotJSON", "/messages/5/edit", "/lookup?key=" + url.QueryEscape(hostileID)} {
+	for _, path := range []string{
+		"/", "/messages/5", "/?reason=NotJSON", "/messages/5/edit", "/lookup?key=" + url.QueryEscape(hostileID),
+	} {
 		b.open(path)
 		require.NotContains(t, ask(b, chromedp.Title()), "owned")
-		require.Zero(t, ask(b, chromedp.Evaluate[int](`document.querySelectorAll("script:not([src='/assets/page.js']), iframe, svg, main img, [onerror], [onload]").length`)), path)
+		require.Zero(t,
+			ask(b, chromedp.Evaluate[int](`document.querySelectorAll("script:not([src='/assets/page.js']), `+
+				`iframe, svg, main img, [onerror], [onload]").length`)), path)
 	}
 
 	b.open("/messages/5")
-	b.shoot("hostile")
+	b.screenshot("hostile")
 	require.Contains(t, b.text("main"), "<script>document.title='owned'</script>")
 	require.Contains(t, b.text("main"), `\u202e`)
-	b.fine()
+	b.requireNoProblems()
 }
 
 func TestInABrowser_PlanAndApply(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
 	b.open("/")
 	b.run(chromedp.SetValue(chromedp.CSS("#scope"), "all"))
 	b.follow(`#plan button`)
 	b.run(chromedp.WaitVisible(chromedp.CSS("#why")))
-	b.shoot("plan")
-	b.picture("docs-plan", 1000)
+	b.screenshot("plan")
+	b.screenshotTop("docs-plan", 1000)
 	b.run(chromedp.SendKeys(chromedp.CSS("#why"), "ticket 9"), chromedp.Click(chromedp.CSS(`input[name="confirm"]`)))
 	b.run(chromedp.SetValue(chromedp.CSS("#rate"), "2"))
 	b.follow(`section[aria-labelledby="apply"] button`)
-	b.shoot("applying")
+	b.screenshot("applying")
 	b.run(chromedp.WaitNotPresent(chromedp.CSS(`form[action$="/stop"]`)))
-	b.shoot("applied")
+	b.screenshot("applied")
 	require.Contains(t, b.text("h1"), "done")
 	require.Equal(t, 2, w.dead())
-	b.fine()
+
+	b.requireNoProblems()
 }
 
 func TestInABrowser_KeyboardNavigation(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
 	b.open("/messages/1")
 	b.run(chromedp.KeyEvent(kb.Tab))
 	require.Equal(t, "Skip to content", b.focused())
+
 	reached := map[string]bool{}
 	for range 40 {
 		b.run(chromedp.KeyEvent(kb.Tab))
 		reached[b.focused()] = true
 	}
 
-	for _, want := range []string{"Overview", "Look up", "Dead letters", "History", "Next dead letter", "Discard as duplicate", "Export"} {
+	for _, want := range []string{
+		"Overview", "Look up", "Dead letters", "History", "Next dead letter", "Discard as duplicate", "Export",
+	} {
 		require.True(t, reached[want], "%q is unreachable by keyboard; reached %v", want, reached)
 	}
 
@@ -264,28 +278,43 @@ func TestInABrowser_KeyboardNavigation(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, b.text(`[role="status"]`), "Done")
 	require.Equal(t, 4, w.dead())
-	b.fine()
+
+	b.requireNoProblems()
 }
 
 // focused returns the label of the focused element.
 func (b *browser) focused() string {
 	b.t.Helper()
-	s := ask(b, chromedp.Evaluate[string](`(e => e.innerText || e.getAttribute("aria-label") || e.name || "")(document.activeElement)`))
+	s := ask(b,
+		chromedp.Evaluate[string](
+			`(e => e.innerText || e.getAttribute("aria-label") || e.name || "")(document.activeElement)`))
 	return strings.TrimSpace(s)
 }
 
 func TestInABrowser_AccessibleNames(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
-	for _, path := range []string{"/", "/messages/1", "/messages/2", "/messages/4", "/history", "/dashboard", "/lookup?key=1002", "/messages/4/edit"} {
+	for _, path := range []string{
+		"/", "/messages/1", "/messages/2", "/messages/4", "/history", "/dashboard", "/lookup?key=1002",
+		"/messages/4/edit",
+	} {
 		b.open(path)
 		faults := ask(b, chromedp.Evaluate[[]string](`[
-			...[...document.querySelectorAll("input:not([type=hidden]), select, textarea")].filter(e => !e.labels.length && !e.ariaLabel).map(e => "no label: " + e.name),
-			...[...document.querySelectorAll("button, a")].filter(e => !e.textContent.trim()).map(e => "no text: " + e.outerHTML),
-			...[...document.querySelectorAll("[id]")].filter(e => document.querySelectorAll("#" + CSS.escape(e.id)).length > 1).map(e => "id twice: " + e.id),
-			...[...document.querySelectorAll("[aria-labelledby], [aria-describedby]")].flatMap(e => [e.getAttribute("aria-labelledby"), e.getAttribute("aria-describedby")]).filter(id => id && !document.getElementById(id)).map(id => "no such id: " + id),
+			...[...document.querySelectorAll("input:not([type=hidden]), select, textarea")]
+				.filter(e => !e.labels.length && !e.ariaLabel)
+				.map(e => "no label: " + e.name),
+			...[...document.querySelectorAll("button, a")]
+				.filter(e => !e.textContent.trim())
+				.map(e => "no text: " + e.outerHTML),
+			...[...document.querySelectorAll("[id]")]
+				.filter(e => document.querySelectorAll("#" + CSS.escape(e.id)).length > 1)
+				.map(e => "id twice: " + e.id),
+			...[...document.querySelectorAll("[aria-labelledby], [aria-describedby]")]
+				.flatMap(e => [e.getAttribute("aria-labelledby"), e.getAttribute("aria-describedby")])
+				.filter(id => id && !document.getElementById(id))
+				.map(id => "no such id: " + id),
 			...(document.querySelectorAll("h1").length === 1 ? [] : ["not one h1"]),
 			...(document.documentElement.lang ? [] : ["no language"]),
 			...[...document.querySelectorAll("th")].filter(e => !e.scope).map(e => "no scope: " + e.textContent),
@@ -293,96 +322,123 @@ func TestInABrowser_AccessibleNames(t *testing.T) {
 		require.Empty(t, faults, path)
 	}
 
-	b.fine()
+	b.requireNoProblems()
 }
 
 func TestInABrowser_DarkModeAndPhoneLayout(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
-	w.tale()
+	w.seedVerdicts()
+	w.seedEdgeCases()
 	b := w.browse()
-	paths := []string{"/", "/?verdict=never-applied&reason=MaxDeliveryCountExceeded&age=%3C1h&text=1", "/?key=1002", "/messages/1", "/messages/2", "/messages/4", "/messages/5", "/messages/6", "/messages/7", "/history", "/?verdict=undecided", w.aPlan()}
+	paths := []string{
+		"/", "/?verdict=never-applied&reason=MaxDeliveryCountExceeded&age=%3C1h&text=1", "/?key=1002", "/messages/1",
+		"/messages/2", "/messages/4", "/messages/5", "/messages/6", "/messages/7", "/history", "/?verdict=undecided",
+		w.planAll(),
+	}
+
 	for _, size := range []int64{1360, 390} {
 		b.run(chromedp.EmulateViewport(size, 844))
 		for _, scheme := range []string{"dark", "light"} {
 			b.media(scheme)
 			for i, path := range paths {
 				b.open(path)
-				b.run(chromedp.Evaluate[chromedp.Void](`document.querySelectorAll("details").forEach(d => { d.open = true; })`))
+				b.run(chromedp.Evaluate[chromedp.Void](
+					`document.querySelectorAll("details").forEach(d => { d.open = true; })`))
 				b.contrast()
-				require.Empty(t, b.cut(), "%s overflows at width %d", path, size)
-				b.shoot(fmt.Sprintf("%d-%s-%02d", size, scheme, i))
+				require.Empty(t, b.overflowing(), "%s overflows at width %d", path, size)
+
+				b.screenshot(fmt.Sprintf("%d-%s-%02d", size, scheme, i))
 			}
 		}
 	}
 
-	b.fine()
+	b.requireNoProblems()
 }
 
-// cut returns the elements that overflow horizontally.
-func (b *browser) cut() []string {
+// overflowing returns the elements that overflow horizontally.
+func (b *browser) overflowing() []string {
 	b.t.Helper()
-	return ask(b, chromedp.Evaluate[[]string](`[...document.querySelectorAll("html, main, section, aside, form, table, tr, td, th, ul, ol, pre, dl, dd, p")]
+	return ask(
+		b, chromedp.Evaluate[[]string](
+			`[...document.querySelectorAll(
+				"html, main, section, aside, form, table, tr, td, th, ul, ol, pre, dl, dd, p")]
 		.filter(e => e.getClientRects().length && !e.closest(".vh, .skip"))
-		.filter(e => e.scrollWidth > Math.max(e.clientWidth, e.getBoundingClientRect().width) + 1 || e.getBoundingClientRect().right > document.documentElement.clientWidth + 1)
-		.map(e => e.tagName + "." + e.className + " " + e.scrollWidth + ">" + e.clientWidth + " " + e.textContent.trim().slice(0, 40))`))
+		.filter(e => e.scrollWidth > Math.max(e.clientWidth, e.getBoundingClientRect().width) + 1 ||
+			e.getBoundingClientRect().right > document.documentElement.clientWidth + 1)
+		.map(e => e.tagName + "." + e.className + " " + e.scrollWidth + ">" + e.clientWidth + " " +
+			e.textContent.trim().slice(0, 40))`))
 }
 
 func TestInABrowser_MessagesPrecedeCounts(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
 	for _, size := range []int64{1360, 390} {
 		b.run(chromedp.EmulateViewport(size, 844))
 		b.open("/")
-		above := ask(b, chromedp.Evaluate[int](`[...document.querySelectorAll("a[href]")].findIndex(e => e.pathname.startsWith("/messages/"))`))
+		above := ask(b,
+			chromedp.Evaluate[int](
+				`[...document.querySelectorAll("a[href]")].findIndex(e => e.pathname.startsWith("/messages/"))`))
 		require.Less(t, above, 5, "links before the first message")
 	}
-	require.True(t, ask(b, chromedp.Evaluate[bool](`document.querySelector("tbody tr").getBoundingClientRect().bottom < 844`)), "the first message is on the first screen")
-	require.True(t, ask(b, chromedp.Evaluate[bool](`document.querySelector("tbody tr").getBoundingClientRect().top < document.querySelector("#overview").getBoundingClientRect().top`)))
-	b.fine()
+
+	require.True(t,
+		ask(b, chromedp.Evaluate[bool](`document.querySelector("tbody tr").getBoundingClientRect().bottom < 844`)),
+		"the first message is on the first screen")
+	require.True(t,
+		ask(b, chromedp.Evaluate[bool](`document.querySelector("tbody tr").getBoundingClientRect().top < `+
+			`document.querySelector("#overview").getBoundingClientRect().top`)))
+
+	b.requireNoProblems()
 }
 
 func TestInABrowser_CountsRefreshInPlace(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
 	b.open("/")
 	b.run(chromedp.Evaluate[chromedp.Void](`window.loaded = true; document.getElementById("text").value = "typed"`))
-	w.bury("Late", message("late", `{"n":1}`, nil))
+	w.deadLetter("Late", message("late", `{"n":1}`, nil))
 	b.run(chromedp.WaitVisible(chromedp.CSS(`#overview a[href="/?reason=Late"]`)))
 	require.Contains(t, b.text("#overview"), "There were 5 when this list was loaded")
-	require.True(t, ask(b, chromedp.Evaluate[bool](`window.loaded && document.getElementById("text").value === "typed"`)), "the page is not reloaded")
-	b.fine()
+	require.True(t,
+		ask(b, chromedp.Evaluate[bool](`window.loaded && document.getElementById("text").value === "typed"`)),
+		"the page is not reloaded")
+
+	b.requireNoProblems()
 }
 
 func TestInABrowser_BulkDiscardByKeyboard(t *testing.T) {
 	simulation.Long(t)
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	b := w.browse()
 	b.open("/")
 	b.run(chromedp.Click(chromedp.CSS("#all")))
 	require.Equal(t, 5, ask(b, chromedp.Evaluate[int](`document.querySelectorAll("[name=sequence]:checked").length`)))
+
 	b.run(chromedp.Click(chromedp.CSS("#all")))
 	b.run(chromedp.Focus(chromedp.CSS(`[name=sequence][value="3"]`)), chromedp.KeyEvent(" "))
 	b.run(chromedp.Focus(chromedp.CSS("#action")), chromedp.KeyEvent("dis"))
 	b.run(chromedp.Focus(chromedp.CSS(`#plan [name=acknowledged]`)), chromedp.KeyEvent(" "), chromedp.KeyEvent(kb.Tab))
 	require.Equal(t, "Preview plan", b.focused())
+
 	_, err := chromedp.RunResponse(b.ctx, chromedp.KeyEvent(kb.Enter))
 	require.NoError(t, err)
 	b.run(chromedp.WaitVisible(chromedp.CSS("#why")))
 	require.Contains(t, b.text("main"), "1 dead letter selected")
-	b.run(chromedp.SendKeys(chromedp.CSS("#why"), "ticket 11"), chromedp.Focus(chromedp.CSS(`[name=confirm]`)), chromedp.KeyEvent(" "), chromedp.KeyEvent(kb.Tab))
+	b.run(chromedp.SendKeys(chromedp.CSS("#why"), "ticket 11"), chromedp.Focus(chromedp.CSS(`[name=confirm]`)),
+		chromedp.KeyEvent(" "), chromedp.KeyEvent(kb.Tab))
 	_, err = chromedp.RunResponse(b.ctx, chromedp.KeyEvent(kb.Enter))
 	require.NoError(t, err)
 	b.run(chromedp.WaitNotPresent(chromedp.CSS("#stop")))
 	require.Contains(t, b.text("h1"), "done")
 	require.Equal(t, 4, w.dead())
-	b.fine()
+
+	b.requireNoProblems()
 }
 
 // media makes the browser prefer a colour scheme.
@@ -399,9 +455,20 @@ func (b *browser) contrast() {
 	b.t.Helper()
 	faults := ask(b, chromedp.Evaluate[[]string](`(() => {
 		const canvas = document.createElement("canvas").getContext("2d", { willReadFrequently: true });
-		const rgba = color => { canvas.clearRect(0, 0, 1, 1); canvas.fillStyle = color; canvas.fillRect(0, 0, 1, 1); return [...canvas.getImageData(0, 0, 1, 1).data]; };
-		const light = ([r, g, b]) => [r, g, b].map(v => v / 255).map(v => v <= .03928 ? v / 12.92 : ((v + .055) / 1.055) ** 2.4).reduce((sum, v, i) => sum + v * [.2126, .7152, .0722][i], 0);
-		const ground = e => { for (; e; e = e.parentElement) { const c = rgba(getComputedStyle(e).backgroundColor); if (c[3] === 255) return c; } return [255, 255, 255, 255]; };
+		const rgba = color => {
+			canvas.clearRect(0, 0, 1, 1);
+			canvas.fillStyle = color;
+			canvas.fillRect(0, 0, 1, 1);
+			return [...canvas.getImageData(0, 0, 1, 1).data];
+		};
+		const light = ([r, g, b]) => [r, g, b]
+			.map(v => v / 255)
+			.map(v => v <= .03928 ? v / 12.92 : ((v + .055) / 1.055) ** 2.4)
+			.reduce((sum, v, i) => sum + v * [.2126, .7152, .0722][i], 0);
+		const ground = e => {
+			for (; e; e = e.parentElement) { const c = rgba(getComputedStyle(e).backgroundColor); if (c[3] === 255) return c; }
+			return [255, 255, 255, 255];
+		};
 		const out = [];
 		const shown = e => e.tagName !== "OPTION" && e.getClientRects().length && !e.closest(".vh");
 		const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
@@ -410,13 +477,16 @@ func (b *browser) contrast() {
 			if (!walker.currentNode.textContent.trim() || !shown(e)) continue;
 			const [a, b] = [light(rgba(getComputedStyle(e).color)), light(ground(e))];
 			const ratio = (Math.max(a, b) + .05) / (Math.min(a, b) + .05);
-			if (ratio < 4.5) out.push(ratio.toFixed(2) + " " + e.tagName + " " + walker.currentNode.textContent.trim().slice(0, 40));
+			if (ratio < 4.5)
+				out.push(ratio.toFixed(2) + " " + e.tagName + " " + walker.currentNode.textContent.trim().slice(0, 40));
 		}
 		for (const e of document.querySelectorAll("input, select")) {
-			const [a, b, c] = [light(rgba(getComputedStyle(e).color)), light(ground(e)), light(rgba(getComputedStyle(e, "::placeholder").color))];
+			const [a, b, c] = [light(rgba(getComputedStyle(e).color)), light(ground(e)),
+				light(rgba(getComputedStyle(e, "::placeholder").color))];
 			for (const text of [a, c]) {
 				const ratio = (Math.max(text, b) + .05) / (Math.min(text, b) + .05);
-				if (e.getClientRects().length && e.type !== "checkbox" && ratio < 4.5) out.push(ratio.toFixed(2) + " " + e.name);
+				if (e.getClientRects().length && e.type !== "checkbox" && ratio < 4.5)
+					out.push(ratio.toFixed(2) + " " + e.name);
 			}
 		}
 		return out;

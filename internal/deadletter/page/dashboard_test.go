@@ -59,14 +59,15 @@ func (o *fakeOutbox) Restore(_ context.Context, archived []byte) error {
 	return nil
 }
 
-// startWithPendingWork adds an outbox, a claim in doubt (6) and a stopped session (7) to the common dead letters.
-func startWithPendingWork(t *testing.T, outbox *fakeOutbox) *world {
+// startWithPendingWork adds an outbox, a claim in doubt (6) and a stopped session (7) to the common
+// dead letters.
+func startWithPendingWork(t *testing.T, outbox *fakeOutbox) *fixture {
 	t.Helper()
 	w := start(t, func(o *page.Options) {
 		outbox.review = o.Sources[0].Reviewer
 		o.Sources[0].Outbox = outbox
 	})
-	w.story()
+	w.seedVerdicts()
 
 	encode := func(m *amqp.Message) []byte {
 		b, err := m.MarshalBinary()
@@ -75,22 +76,24 @@ func startWithPendingWork(t *testing.T, outbox *fakeOutbox) *world {
 	}
 
 	config := worker.Config{Claim: worker.ClaimConfig{Lease: 30 * time.Second, OnExpired: worker.Intervene}}
-	claims, err := worker.NewPipeline(config, w.mem, worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
-		_, err := worker.Once(ctx, m, "charge", func(context.Context) (string, error) {
-			return "", worker.InDoubt(errors.New("timeout"))
-		})
-		return worker.Effects{}, err
-	}))
+	claims, err := worker.NewPipeline(config,
+		w.mem, worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			_, err := worker.Once(ctx, m, "charge", func(context.Context) (string, error) {
+				return "", worker.InDoubt(errors.New("timeout"))
+			})
+			return worker.Effects{}, err
+		}))
+
 	require.NoError(t, err)
 	charge := message("1010", `{"a":1}`, nil)
 	claims.Process(t.Context(), deadletter.Parse(encode(charge)).Received())
-	w.bury("ClaimExpired", charge)
+	w.deadLetter("ClaimExpired", charge)
 
 	first := message("1011", `{"a":1}`, map[string]any{worker.PropertyStopsSession: "true"})
 	second := message("1012", `{"a":1}`, nil)
 	first.Properties.GroupID = new("customer-7")
 	second.Properties.GroupID = first.Properties.GroupID
-	w.bury("HandlerError", first)
+	w.deadLetter("HandlerError", first)
 	_, err = w.SendEncoded("orders", encode(second))
 	require.NoError(t, err)
 
@@ -111,7 +114,10 @@ func TestDashboard_ShowsPendingWorkWithActions(t *testing.T) {
 	form := url.Values{"token": {v.token("/")}, "why": {"ticket 1"}}
 
 	_, body := v.get("/dashboard")
-	for _, want := range []string{"under an hour", "invoices is disabled", `/messages/6">Resolve the claim`, "1 message waiting", "Resolve dead letter 7"} {
+	for _, want := range []string{
+		"under an hour", "invoices is disabled", `/messages/6">Resolve the claim`, "1 message waiting",
+		"Resolve dead letter 7",
+	} {
 		require.Contains(t, body, want)
 	}
 
@@ -145,14 +151,15 @@ func TestLookup_ExplainsEachState(t *testing.T) {
 func TestSources_HaveSeparatePages(t *testing.T) {
 	var payments page.Source
 	other := start(t, func(o *page.Options) { payments = o.Sources[0] })
-	other.bury("Declined", message("pay-1", `{"a":1}`, nil))
+	other.deadLetter("Declined", message("pay-1", `{"a":1}`, nil))
 
 	w := start(t, func(o *page.Options) {
 		o.Sources[0].Name = "orders"
 		payments.Name = "payments"
 		o.Sources = append(o.Sources, payments)
 	})
-	w.story()
+
+	w.seedVerdicts()
 	v := w.visit()
 
 	_, body := v.get("/lookup?key=pay-1")

@@ -11,7 +11,7 @@ import (
 
 func TestEdit_AppliesOnlyThePreviewedChange(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	form := url.Values{"token": {v.token("/")}, "why": {"x"}, "body": {`{"amount":41}`}}
 	submit := func() string {
@@ -44,12 +44,13 @@ func TestEdit_AppliesOnlyThePreviewedChange(t *testing.T) {
 func TestPages_NeverContainRawControlCharacters(t *testing.T) {
 	const text = "a\x1b\u202e</textarea><b>"
 	w := start(t, nil)
-	w.bury(text, message(text, text, nil))
+	w.deadLetter(text, message(text, text, nil))
 	v := w.visit()
 
 	escaped := url.QueryEscape(text)
 	for _, path := range []string{
-		"/", "/?reason=" + escaped + "&text=" + escaped, "/dashboard", "/lookup?key=" + escaped, "/messages/1", "/messages/1/edit",
+		"/", "/?reason=" + escaped + "&text=" + escaped, "/dashboard", "/lookup?key=" + escaped, "/messages/1",
+		"/messages/1/edit",
 		"/history?message-id=" + escaped,
 	} {
 		status, body := v.get(path)
@@ -64,7 +65,7 @@ func TestPages_NeverContainRawControlCharacters(t *testing.T) {
 
 func TestMessage_LaterVersionHasAWarningCheckbox(t *testing.T) {
 	w := start(t, nil)
-	w.bury("Timeout", message("k", `{"v":1}`, nil), message("k", `{"v":2}`, nil))
+	w.deadLetter("Timeout", message("k", `{"v":1}`, nil), message("k", `{"v":2}`, nil))
 
 	_, body := w.visit().get("/messages/2")
 	offer := regexp.MustCompile(`(?s)id="offer-reprocess".*?</details>`).FindString(body)
@@ -74,7 +75,7 @@ func TestMessage_LaterVersionHasAWarningCheckbox(t *testing.T) {
 
 func TestRoutes_LettersAliasesWork(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 
 	for _, path := range []string{"/letters.csv", "/letters/2", "/letters/2/export"} {

@@ -33,7 +33,8 @@ func TestIndex_ActionDoesNotRecountTheQueue(t *testing.T) {
 	for i := range 600 {
 		messages = append(messages, message(fmt.Sprint("m", i), `{"v":1}`, nil))
 	}
-	w.bury("Timeout", append(messages, message("m0", `{"v":2}`, nil))...)
+
+	w.deadLetter("Timeout", append(messages, message("m0", `{"v":2}`, nil))...)
 
 	v := w.visit()
 	form := url.Values{"token": {v.token("/")}, "why": {"x"}}

@@ -27,13 +27,13 @@ import (
 // visitor is an HTTP client that keeps cookies and follows redirects.
 type visitor struct {
 	t      *testing.T
-	w      *world
+	w      *fixture
 	client *http.Client
 }
 
 // visit signs in with the one-time link.
-func (w *world) visit() *visitor {
-	v := w.stranger()
+func (w *fixture) visit() *visitor {
+	v := w.anonymous()
 	if path := w.key(); path != "" {
 		status, body := v.get(path)
 		require.Equal(w.t, http.StatusOK, status, body)
@@ -41,8 +41,8 @@ func (w *world) visit() *visitor {
 	return v
 }
 
-// stranger returns a visitor who has not signed in.
-func (w *world) stranger() *visitor {
+// anonymous returns a visitor who has not signed in.
+func (w *fixture) anonymous() *visitor {
 	jar, err := cookiejar.New(nil)
 	require.NoError(w.t, err)
 	return &visitor{t: w.t, w: w, client: &http.Client{Jar: jar}}
@@ -86,10 +86,14 @@ func (v *visitor) token(path string) string {
 
 func TestList_ShowsCountsAndRows(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	status, body := w.visit().get("/")
 	require.Equal(t, http.StatusOK, status)
-	for _, want := range []string{"never-applied", "already-applied", "conflict", "unreadable", "MaxDeliveryCountExceeded", `href="/messages/1"`, "oldest"} {
+
+	for _, want := range []string{
+		"never-applied", "already-applied", "conflict", "unreadable", "MaxDeliveryCountExceeded", `href="/messages/1"`,
+		"oldest",
+	} {
 		require.Contains(t, body, want)
 	}
 
@@ -111,7 +115,7 @@ func TestList_EmptyQueue(t *testing.T) {
 func TestList_PagesCoverAllRows(t *testing.T) {
 	w := start(t, nil)
 	for range 120 {
-		w.bury("X", message("same", `{"a":1}`, nil))
+		w.deadLetter("X", message("same", `{"a":1}`, nil))
 	}
 
 	v, seen, path := w.visit(), 0, "/"
@@ -134,9 +138,11 @@ const ownScript = `<script src="/assets/page.js" defer></script>`
 
 func TestPages_EscapeMessageContent(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
-	for _, path := range []string{"/", "/messages/5", "/?reason=" + url.QueryEscape(hostile), "/history?message-id=" + url.QueryEscape(hostile)} {
+	for _, path := range []string{
+		"/", "/messages/5", "/?reason=" + url.QueryEscape(hostile), "/history?message-id=" + url.QueryEscape(hostile),
+	} {
 		_, body := v.get(path)
 		body = strings.Replace(body, ownScript, "", 1)
 		for _, never := range []string{"<script", "<img", "<iframe", "<svg"} {
@@ -165,6 +171,7 @@ func TestPages_SetSecurityHeaders(t *testing.T) {
 		require.Equal(t, "nosniff", resp.Header.Get("X-Content-Type-Options"))
 		require.Equal(t, "DENY", resp.Header.Get("X-Frame-Options"))
 		require.Equal(t, "no-store", resp.Header.Get("Cache-Control"))
+
 		for _, c := range resp.Cookies() {
 			require.True(t, c.HttpOnly && c.SameSite == http.SameSiteStrictMode)
 		}
@@ -173,7 +180,7 @@ func TestPages_SetSecurityHeaders(t *testing.T) {
 
 func TestAct_IsJournalled(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	form := url.Values{"token": {v.token("/messages/2")}, "verdict": {"never-applied"}, "why": {"ticket 7"}}
 	status, body := v.do(http.MethodPost, "/messages/2/reprocess", form, nil)
@@ -181,7 +188,8 @@ func TestAct_IsJournalled(t *testing.T) {
 	require.Contains(t, body, "Done. The dead letter was archived and removed.")
 	require.Equal(t, 4, w.dead())
 	require.Equal(t, 1, w.mem.Creations("1003"))
-	require.Equal(t, "2 reprocess intended by ann for ticket 7\n2 reprocess done by ann for ticket 7", w.journal.said())
+	require.Equal(t, "2 reprocess intended by ann for ticket 7\n2 reprocess done by ann for ticket 7", w.journal.dump())
+
 	_, body = v.get("/history")
 	require.Contains(t, body, "ticket 7")
 	_, body = v.get("/messages/2")
@@ -190,10 +198,13 @@ func TestAct_IsJournalled(t *testing.T) {
 
 func TestAct_ResolvesClaim(t *testing.T) {
 	w := start(t, nil)
-	claims, err := worker.NewPipeline(worker.Config{Claim: worker.ClaimConfig{Lease: 30 * time.Second, OnExpired: worker.Intervene}}, w.mem,
+	claims, err := worker.NewPipeline(worker.Config{
+		Claim: worker.ClaimConfig{Lease: 30 * time.Second, OnExpired: worker.Intervene},
+	}, w.mem,
 		worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
 			return worker.Effects{}, worker.InDoubt(errors.New("no answer"))
 		}))
+
 	require.NoError(t, err)
 	for _, id := range []string{"1", "2"} {
 		b, err := message(id, `{"a":1}`, nil).MarshalBinary()
@@ -201,11 +212,12 @@ func TestAct_ResolvesClaim(t *testing.T) {
 		require.Equal(t, worker.CauseClaimExpired, claims.Process(t.Context(), deadletter.Parse(b).Received()).Cause)
 	}
 
-	w.bury("ClaimExpired", message("1", `{"a":1}`, nil), message("2", `{"a":1}`, nil))
+	w.deadLetter("ClaimExpired", message("1", `{"a":1}`, nil), message("2", `{"a":1}`, nil))
 	v := w.visit()
 	form := url.Values{"token": {v.token("/messages/1")}, "verdict": {"claim-expired"}, "why": {"looked"}}
 	status, body := v.do(http.MethodPost, "/messages/1/resolve", form, nil)
 	require.Equal(t, http.StatusBadRequest, status, body)
+
 	form.Set("found", "not-done")
 	_, body = v.do(http.MethodPost, "/messages/1/resolve", form, nil)
 	require.Contains(t, body, "recorded as not done")
@@ -215,33 +227,50 @@ func TestAct_ResolvesClaim(t *testing.T) {
 	_, body = v.do(http.MethodPost, "/messages/2/resolve", form, nil)
 	require.Contains(t, body, "recorded as done")
 	require.Equal(t, 1, w.dead())
+
 	_, body = v.get("/messages/1")
 	require.Contains(t, body, "never-applied")
 }
 
 func TestAct_RejectsInvalidRequests(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	token := v.token("/messages/1")
 	for name, tt := range map[string]struct {
-		path   string
-		form   url.Values
-		status int
-		says   string
+		path     string
+		form     url.Values
+		status   int
+		wantText string
 	}{
-		"no reason":                     {"/messages/1/discard", url.Values{"verdict": {"already-applied"}, "why": {" "}}, 400, "A reason is required"},
-		"no such action":                {"/messages/1/explode", url.Values{"why": {"x"}}, 404, "no such action"},
-		"a message that is gone":        {"/messages/99/discard", url.Values{"why": {"x"}}, 200, "no longer in the dead-letter queue"},
-		"a verdict that has changed":    {"/messages/1/discard", url.Values{"verdict": {"never-applied"}, "why": {"x"}}, 200, "still in the dead-letter queue"},
-		"a conflict is not reprocessed": {"/messages/4/reprocess", url.Values{"verdict": {"conflict"}, "why": {"x"}}, 200, "Reprocessing cannot help"},
-		"unacknowledged warning":        {"/messages/2/discard", url.Values{"verdict": {"never-applied"}, "why": {"x"}}, 200, "Discarding it means"},
-		"invalid TTL":                   {"/messages/2/resubmit", url.Values{"verdict": {"never-applied"}, "why": {"x"}, "ttl": {"soon"}}, 400, "24h"},
+		"no reason": {
+			"/messages/1/discard", url.Values{"verdict": {"already-applied"}, "why": {" "}}, 400,
+			"A reason is required",
+		},
+		"no such action": {"/messages/1/explode", url.Values{"why": {"x"}}, 404, "no such action"},
+		"message that is gone": {
+			"/messages/99/discard", url.Values{"why": {"x"}}, 200, "no longer in the dead-letter queue",
+		},
+		"verdict that has changed": {
+			"/messages/1/discard", url.Values{"verdict": {"never-applied"}, "why": {"x"}}, 200,
+			"still in the dead-letter queue",
+		},
+		"conflict is not reprocessed": {
+			"/messages/4/reprocess", url.Values{"verdict": {"conflict"}, "why": {"x"}}, 200, "Reprocessing cannot help",
+		},
+		"unacknowledged warning": {
+			"/messages/2/discard", url.Values{"verdict": {"never-applied"}, "why": {"x"}}, 200, "Discarding it means",
+		},
+		"invalid TTL": {"/messages/2/resubmit", url.Values{
+			"verdict": {"never-applied"},
+			"why":     {"x"},
+			"ttl":     {"soon"},
+		}, 400, "24h"},
 	} {
 		tt.form.Set("token", token)
 		status, body := v.do(http.MethodPost, tt.path, tt.form, nil)
 		require.Equal(t, tt.status, status, name)
-		require.Contains(t, body, tt.says, name)
+		require.Contains(t, body, tt.wantText, name)
 	}
 
 	require.Equal(t, 5, w.dead())
@@ -249,7 +278,7 @@ func TestAct_RejectsInvalidRequests(t *testing.T) {
 
 func TestGuard_RejectsCSRF(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	for name, change := range map[string]func(v *visitor, form url.Values) func(*http.Request){
 		"no token": func(_ *visitor, form url.Values) func(*http.Request) { form.Del("token"); return nil },
 		"the token of another browser": func(_ *visitor, form url.Values) func(*http.Request) {
@@ -282,7 +311,7 @@ func TestGuard_RejectsCSRF(t *testing.T) {
 
 func TestGuard_RejectsUnknownHost(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	status, body := w.visit().do(http.MethodGet, "/messages/2", nil, func(r *http.Request) { r.Host = "rebound.test" })
 	require.Equal(t, http.StatusMisdirectedRequest, status)
 	require.NotContains(t, body, "Grace")
@@ -290,7 +319,7 @@ func TestGuard_RejectsUnknownHost(t *testing.T) {
 
 func TestGuard_ReadOnlyRejectsActions(t *testing.T) {
 	w := start(t, func(o *page.Options) { o.Write = false })
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	for _, path := range []string{"/", "/messages/1", "/messages/2"} {
 		_, body := v.get(path)
@@ -303,11 +332,12 @@ func TestGuard_ReadOnlyRejectsActions(t *testing.T) {
 
 func TestTrustedProxy_NamesActor(t *testing.T) {
 	w := start(t, func(o *page.Options) { o.Authenticate = page.TrustedProxy })
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	status, body := v.get("/messages/2")
 	require.Equal(t, http.StatusUnauthorized, status)
 	require.NotContains(t, body, "Grace")
+
 	grace := func(r *http.Request) { r.Header.Set("X-MS-CLIENT-PRINCIPAL-NAME", "grace@example.org") }
 	_, body = v.do(http.MethodGet, "/messages/2", nil, grace)
 	require.Contains(t, body, "grace@example.org (operator)")
@@ -320,18 +350,23 @@ func TestTrustedProxy_NamesActor(t *testing.T) {
 	require.NoError(t, resp.Body.Close())
 	require.True(t, resp.Cookies()[0].Secure)
 	require.NotNil(t, found)
-	_, body = v.do(http.MethodGet, "/messages/2", nil, func(r *http.Request) { r.Header.Set("X-MS-CLIENT-PRINCIPAL-NAME", "a"+strings.Repeat("é", 300)) })
+
+	_, body = v.do(http.MethodGet, "/messages/2", nil, func(r *http.Request) {
+		r.Header.Set("X-MS-CLIENT-PRINCIPAL-NAME", "a"+strings.Repeat("é", 300))
+	})
 	require.Contains(t, body, ">a"+strings.Repeat("é", 198)+"…", "names are truncated at a character boundary")
 }
 
 func TestGuard_IgnoresIdentityHeaderWithoutProxy(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	form := url.Values{"token": {v.token("/messages/1")}, "verdict": {"already-applied"}, "why": {"x"}}
-	v.do(http.MethodPost, "/messages/1/discard", form, func(r *http.Request) { r.Header.Set("X-MS-CLIENT-PRINCIPAL-NAME", "mallory") })
-	require.Contains(t, w.journal.said(), "by ann for x")
-	require.NotContains(t, w.journal.said(), "mallory")
+	v.do(http.MethodPost, "/messages/1/discard", form, func(r *http.Request) {
+		r.Header.Set("X-MS-CLIENT-PRINCIPAL-NAME", "mallory")
+	})
+	require.Contains(t, w.journal.dump(), "by ann for x")
+	require.NotContains(t, w.journal.dump(), "mallory")
 }
 
 func requestOf(t *testing.T, address string, change func(*http.Request)) *http.Request {
@@ -344,18 +379,20 @@ func requestOf(t *testing.T, address string, change func(*http.Request)) *http.R
 
 func TestCSV_EscapesFormulas(t *testing.T) {
 	w := start(t, nil)
-	w.bury("=cmd()", message(`=HYPERLINK("http://evil")`, `{}`, nil), message("+1", `{}`, nil), message("plain", `{}`, nil))
+	w.deadLetter("=cmd()", message(`=HYPERLINK("http://evil")`, `{}`, nil), message("+1", `{}`, nil),
+		message("plain", `{}`, nil))
 	_, body := w.visit().get("/messages.csv")
 	rows, err := csv.NewReader(strings.NewReader(body)).ReadAll()
 	require.NoError(t, err)
 	require.Len(t, rows, 4)
-	require.Equal(t, []string{`'=HYPERLINK("http://evil")`, "'+1", "plain"}, []string{rows[1][1], rows[2][1], rows[3][1]})
+	require.Equal(t, []string{`'=HYPERLINK("http://evil")`, "'+1", "plain"},
+		[]string{rows[1][1], rows[2][1], rows[3][1]})
 	require.Equal(t, "'=cmd()", rows[1][3])
 }
 
 func TestMessage_Exports(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	status, body := w.visit().get("/messages/2/export")
 	require.Equal(t, http.StatusOK, status)
 	require.Contains(t, body, `"message_id":"1003"`)
@@ -364,7 +401,7 @@ func TestMessage_Exports(t *testing.T) {
 
 func TestPlan_PreparesAndApplies(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	token := v.token("/")
 	_, body := v.do(http.MethodPost, "/plans", url.Values{"token": {token}}, nil)
@@ -372,10 +409,16 @@ func TestPlan_PreparesAndApplies(t *testing.T) {
 	body = v.until(path, "Apply the plan")
 	require.Contains(t, body, "left out: an operator must decide")
 	require.Equal(t, 5, w.dead(), "a plan changes nothing")
+
 	_, file := v.get(path + "/plan.jsonl")
 	require.Contains(t, file, `"action":"reprocess"`)
 	for _, rate := range []string{"NaN", "0", "-1", "1e-300", "+Inf", ""} {
-		status, body := v.do(http.MethodPost, path+"/apply", url.Values{"token": {token}, "why": {"ticket 8"}, "confirm": {"yes"}, "rate": {rate}}, nil)
+		status, body := v.do(http.MethodPost, path+"/apply", url.Values{
+			"token":   {token},
+			"why":     {"ticket 8"},
+			"confirm": {"yes"},
+			"rate":    {rate},
+		}, nil)
 		require.Equal(t, http.StatusBadRequest, status, rate)
 		require.Contains(t, body, "from 0.1 to 1000", rate)
 	}
@@ -386,11 +429,13 @@ func TestPlan_PreparesAndApplies(t *testing.T) {
 	apply.Set("confirm", "yes")
 	status, _ = v.do(http.MethodPost, path+"/apply", apply, nil)
 	require.Equal(t, http.StatusOK, status)
+
 	body = v.until(path, ": done")
 	require.Contains(t, body, "applied</")
 	require.Equal(t, 2, w.dead(), "the conflict and the unreadable one stay")
 	require.Equal(t, 1, w.mem.Creations("1003"))
-	require.Contains(t, w.journal.said(), "for ticket 8")
+	require.Contains(t, w.journal.dump(), "for ticket 8")
+
 	_, body = v.get("/")
 	require.NotContains(t, body, `href="/?verdict=never-applied"`, "the counts are refreshed")
 }
@@ -418,7 +463,15 @@ func (v *visitor) until(path, text string) string {
 func TestRoutes_RejectUnknownTargets(t *testing.T) {
 	v := start(t, nil).visit()
 	for path, status := range map[string]int{
-		"/messages/1": 404, "/messages/x": 404, "/messages/1/export": 404, "/outcomes/x": 404, "/jobs/x": 404, "/?verdict=x": 400, "/?from=x": 400, "/history?sequence=x": 400, "/nosuch": 404,
+		"/messages/1":         404,
+		"/messages/x":         404,
+		"/messages/1/export":  404,
+		"/outcomes/x":         404,
+		"/jobs/x":             404,
+		"/?verdict=x":         400,
+		"/?from=x":            400,
+		"/history?sequence=x": 400,
+		"/nosuch":             404,
 	} {
 		got, _ := v.get(path)
 		require.Equal(t, status, got, path)
@@ -441,26 +494,27 @@ func TestMessage_DecodesCompressedBody(t *testing.T) {
 	require.NoError(t, z.Close())
 	m, encoding := message("z1", compressed.String(), nil), "gzip"
 	m.Properties.ContentEncoding = &encoding
-	w.bury("Timeout", m, message("b1", "\xff\xfe", nil))
+	w.deadLetter("Timeout", m, message("b1", "\xff\xfe", nil))
 	_, body := w.visit().get("/messages/1")
 	require.Contains(t, body, ", decoded")
 	require.Contains(t, body, "&#34;amount&#34;: 40")
 	require.NotContains(t, body, "hex dump")
+
 	_, body = w.visit().get("/messages/2")
 	require.Contains(t, body, "hex dump")
 }
 
-// unread is a journal that cannot be read.
-type unread struct{ deadletter.Journal }
+// unreadableJournal is a journal that cannot be read.
+type unreadableJournal struct{ deadletter.Journal }
 
-func (unread) Entries(context.Context, deadletter.Query) iter.Seq2[deadletter.Entry, error] {
+func (unreadableJournal) Entries(context.Context, deadletter.Query) iter.Seq2[deadletter.Entry, error] {
 	return func(yield func(deadletter.Entry, error) bool) {
 		yield(deadletter.Entry{}, errors.New("store unavailable"))
 	}
 }
 
 func TestHistory_ReportsReadError(t *testing.T) {
-	w := start(t, func(o *page.Options) { o.Sources[0].Tracer.Journal = unread{} })
+	w := start(t, func(o *page.Options) { o.Sources[0].Tracer.Journal = unreadableJournal{} })
 	_, body := w.visit().get("/history")
 	require.Contains(t, body, "The history could not be read: store unavailable")
 	require.NotContains(t, body, "No actions were found")

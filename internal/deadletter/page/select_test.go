@@ -27,9 +27,9 @@ func listed(body string) string {
 
 func TestList_CombinesFilters(t *testing.T) {
 	w := start(t, nil)
-	w.story()
-	w.tale()
-	w.bury("", message("1007", `{"n":1}`, nil))
+	w.seedVerdicts()
+	w.seedEdgeCases()
+	w.deadLetter("", message("1007", `{"n":1}`, nil))
 	v := w.visit()
 	for query, want := range map[string]string{
 		"":                      "1 2 3 4 7 5 6 8",
@@ -61,7 +61,7 @@ func TestList_CombinesFilters(t *testing.T) {
 func TestList_NavigatesPages(t *testing.T) {
 	w := start(t, nil)
 	for range 120 {
-		w.bury("X", message("same", `{"a":1}`, nil))
+		w.deadLetter("X", message("same", `{"a":1}`, nil))
 	}
 
 	v := w.visit()
@@ -90,11 +90,12 @@ func TestList_NavigatesPages(t *testing.T) {
 
 func TestList_GroupsRowsByKey(t *testing.T) {
 	w := start(t, nil)
-	w.story()
-	w.tale()
+	w.seedVerdicts()
+	w.seedEdgeCases()
 	v := w.visit()
 	_, body := v.get("/")
 	require.Equal(t, 1, strings.Count(body, "same key as above"))
+
 	_, body = v.get("/messages/4")
 	require.Contains(t, body, `1 other dead letter with the same key: <a href="/messages/7">7</a>`)
 	require.Contains(t, body, `href="/?key=1002"`)
@@ -104,7 +105,7 @@ func TestList_GroupsRowsByKey(t *testing.T) {
 
 func TestPlan_MatchesCommand(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	token := v.token("/")
 	review := w.review
@@ -112,12 +113,23 @@ func TestPlan_MatchesCommand(t *testing.T) {
 		form url.Values
 		want deadletter.Planning
 	}{
-		"by verdict":             {url.Values{"scope": {"all"}}, deadletter.Planning{}},
-		"verdict filter":         {url.Values{"scope": {"all"}, "verdict": {"never-applied"}}, deadletter.Planning{Filter: deadletter.Filter{Kinds: []deadletter.Kind{deadletter.NeverApplied}}}},
-		"ticked":                 {url.Values{"scope": {"ticked"}, "sequence": {"3", "1"}}, deadletter.Planning{Filter: deadletter.Filter{Sequences: map[int64]bool{1: true, 3: true}}}},
-		"discard unacknowledged": {url.Values{"scope": {"all"}, "action": {"discard"}}, deadletter.Planning{Action: deadletter.Discard}},
-		"discard acknowledged":   {url.Values{"scope": {"all"}, "action": {"discard"}, "acknowledged": {"yes"}}, deadletter.Planning{Action: deadletter.Discard, Choice: deadletter.Choice{Acknowledged: true}}},
-		"from a later page":      {url.Values{"scope": {"all"}, "from": {"3"}}, deadletter.Planning{}},
+		"by verdict": {url.Values{"scope": {"all"}}, deadletter.Planning{}},
+		"verdict filter": {
+			url.Values{"scope": {"all"}, "verdict": {"never-applied"}},
+			deadletter.Planning{Filter: deadletter.Filter{Kinds: []deadletter.Kind{deadletter.NeverApplied}}},
+		},
+		"ticked": {
+			url.Values{"scope": {"ticked"}, "sequence": {"3", "1"}},
+			deadletter.Planning{Filter: deadletter.Filter{Sequences: map[int64]bool{1: true, 3: true}}},
+		},
+		"discard unacknowledged": {
+			url.Values{"scope": {"all"}, "action": {"discard"}}, deadletter.Planning{Action: deadletter.Discard},
+		},
+		"discard acknowledged": {
+			url.Values{"scope": {"all"}, "action": {"discard"}, "acknowledged": {"yes"}},
+			deadletter.Planning{Action: deadletter.Discard, Choice: deadletter.Choice{Acknowledged: true}},
+		},
+		"from a later page": {url.Values{"scope": {"all"}, "from": {"3"}}, deadletter.Planning{}},
 	} {
 		tt.form.Set("token", token)
 		_, body := v.do(http.MethodPost, "/plans", tt.form, nil)
@@ -144,10 +156,13 @@ func TestPlan_MatchesCommand(t *testing.T) {
 
 func TestPlan_SupportsConcurrentOperators(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	ann, bob := w.visit(), w.visit()
 	var paths []string
-	for v, form := range map[*visitor]url.Values{ann: {"scope": {"ticked"}, "sequence": {"2"}}, bob: {"scope": {"ticked"}, "sequence": {"1", "3"}}} {
+	for v, form := range map[*visitor]url.Values{
+		ann: {"scope": {"ticked"}, "sequence": {"2"}},
+		bob: {"scope": {"ticked"}, "sequence": {"1", "3"}},
+	} {
 		form.Set("token", v.token("/"))
 		_, body := v.do(http.MethodPost, "/plans", form, nil)
 		paths = append(paths, jobPath(t, body))
@@ -156,7 +171,12 @@ func TestPlan_SupportsConcurrentOperators(t *testing.T) {
 	for i, path := range paths {
 		v := []*visitor{ann, bob}[i]
 		v.until(path, "Apply the plan")
-		status, body := v.do(http.MethodPost, path+"/apply", url.Values{"token": {v.token("/")}, "why": {fmt.Sprint("ticket ", i)}, "confirm": {"yes"}, "rate": {"100"}}, nil)
+		status, body := v.do(http.MethodPost, path+"/apply", url.Values{
+			"token":   {v.token("/")},
+			"why":     {fmt.Sprint("ticket ", i)},
+			"confirm": {"yes"},
+			"rate":    {"100"},
+		}, nil)
 		require.Equal(t, http.StatusOK, status, body)
 	}
 
@@ -165,17 +185,18 @@ func TestPlan_SupportsConcurrentOperators(t *testing.T) {
 	}
 
 	require.Equal(t, 2, w.dead())
-	require.Contains(t, w.journal.said(), "for ticket 0")
-	require.Contains(t, w.journal.said(), "for ticket 1")
+	require.Contains(t, w.journal.dump(), "for ticket 0")
+	require.Contains(t, w.journal.dump(), "for ticket 1")
 }
 
 func TestMessage_DownloadsExactBody(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	status, body := v.get("/messages/2/body")
 	require.Equal(t, http.StatusOK, status)
 	require.Equal(t, `{"orderId":"1003","customer":{"name":"Grace","city":"Basel"},"amount":12.5}`, body)
+
 	resp, err := v.client.Get(w.site.URL + "/messages/5/body")
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
@@ -185,8 +206,8 @@ func TestMessage_DownloadsExactBody(t *testing.T) {
 
 func TestMessage_ShowsSystemProperties(t *testing.T) {
 	w := start(t, nil)
-	w.story()
-	w.tale()
+	w.seedVerdicts()
+	w.seedEdgeCases()
 	_, body := w.visit().get("/messages/6")
 	for _, want := range []string{"Invoice", "corr-9", "application/json", "desk-7", "1h0m0s"} {
 		require.Contains(t, body, "<dd>"+want+"</dd>")
@@ -198,11 +219,12 @@ func TestMessage_ShowsSystemProperties(t *testing.T) {
 
 func TestMessage_OmitsUnavailableActions(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	_, body := v.get("/messages/4")
 	require.NotContains(t, body, `action="/messages/4/reprocess"`)
 	require.Contains(t, body, "Unavailable: reprocess.</strong> Reprocessing cannot help")
+
 	_, body = v.get("/?verdict=conflict")
 	require.Contains(t, body, `<option value="discard">`)
 	require.NotContains(t, body, `<option value="reprocess">`)
@@ -210,7 +232,7 @@ func TestMessage_OmitsUnavailableActions(t *testing.T) {
 
 func TestOverview_ReportsNewArrivals(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	_, body := w.visit().get("/overview?seen=3&verdict=conflict")
 	require.Contains(t, body, `There were 3 when this list was loaded. <a href="/?verdict=conflict">`)
 	require.NotContains(t, body, "<table", "it is only the overview")

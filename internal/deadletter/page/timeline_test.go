@@ -13,11 +13,11 @@ func TestTimeline_LimitsBars(t *testing.T) {
 		width  int64
 		counts []int
 	}{
-		"nothing":               {nil, 0, nil},
-		"one":                   {[]int64{0}, 60, []int{1}},
-		"a minute with a pause": {[]int64{0, 120, 125}, 60, []int{1, 0, 2}},
-		"an hour":               {[]int64{0, 59 * 60}, 300, []int{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}},
-		"backwards":             {[]int64{0, -3 * 3600}, 900, []int{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}},
+		"nothing":             {nil, 0, nil},
+		"one":                 {[]int64{0}, 60, []int{1}},
+		"minute with a pause": {[]int64{0, 120, 125}, 60, []int{1, 0, 2}},
+		"hour":                {[]int64{0, 59 * 60}, 300, []int{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}},
+		"backwards":           {[]int64{0, -3 * 3600}, 900, []int{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}},
 	} {
 		var arrivals []int64
 		for _, at := range tt.at {

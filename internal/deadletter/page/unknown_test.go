@@ -14,10 +14,12 @@ import (
 
 func TestMessage_UnknownProgramNeedsConfirmation(t *testing.T) {
 	w := start(t, nil)
-	w.bury("HandlerError", message("7001", `{"a":1}`, map[string]any{worker.PropertyReason: "HandlerError"}), message("7002", `{"a":1}`, map[string]any{worker.PropertyReason: "HandlerError"}))
+	w.deadLetter("HandlerError", message("7001", `{"a":1}`, map[string]any{worker.PropertyReason: "HandlerError"}),
+		message("7002", `{"a":1}`, map[string]any{worker.PropertyReason: "HandlerError"}))
 	v := w.visit()
 	_, body := v.get("/messages/1")
 	require.Contains(t, body, `name="unknown" value="yes" required`)
+
 	form := url.Values{"token": {v.token("/messages/1")}, "why": {"ticket 7"}, "verdict": {"never-applied"}}
 	_, body = v.do(http.MethodPost, "/messages/1/reprocess", form, nil)
 	require.Contains(t, body, "not allowed")
@@ -29,40 +31,60 @@ func TestMessage_UnknownProgramNeedsConfirmation(t *testing.T) {
 
 	_, body = v.get("/")
 	require.Contains(t, body, `name="unknown"`)
-	for accepted, want := range map[string]string{"": "its owning program is unknown", "yes": "This plan includes messages that name no program"} {
-		_, body = v.do(http.MethodPost, "/plans", url.Values{"token": {v.token("/")}, "scope": {"all"}, "unknown": {accepted}}, nil)
+	for accepted, want := range map[string]string{
+		"":    "its owning program is unknown",
+		"yes": "This plan includes messages that name no program",
+	} {
+		_, body = v.do(http.MethodPost, "/plans", url.Values{
+			"token":   {v.token("/")},
+			"scope":   {"all"},
+			"unknown": {accepted},
+		}, nil)
 		v.until(jobPath(t, body), want)
 	}
 
-	w.bury("HandlerError", message("7003", `{"a":1}`, map[string]any{worker.PropertyProgram: "orderworker"}))
+	w.deadLetter("HandlerError", message("7003", `{"a":1}`, map[string]any{worker.PropertyProgram: "orderworker"}))
 	_, body = v.get("/?key=7003")
 	require.NotContains(t, body, `name="unknown"`, "no confirmation is needed")
 }
 
 func TestPlan_DownloadsDiscards(t *testing.T) {
 	w := start(t, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	_, body := v.get("/messages/5")
 	require.Contains(t, body, "It can be restored from the history for 30 days.")
+
 	_, body = v.do(http.MethodPost, "/plans", url.Values{"token": {v.token("/")}, "scope": {"all"}}, nil)
 	path := jobPath(t, body)
 	v.until(path, "Download a copy")
 	_, body = v.get(path + "/discarded.jsonl")
 	lines := strings.Split(strings.TrimSpace(body), "\n")
 	require.Len(t, lines, 1, "the others are reprocessed or left")
+
 	l, err := deadletter.ImportLine([]byte(lines[0]))
 	require.NoError(t, err)
 	id, _ := l.MessageID()
 	require.Equal(t, "1001", id)
 
-	v.do(http.MethodPost, path+"/apply", url.Values{"token": {v.token("/")}, "why": {"x"}, "confirm": {"yes"}, "rate": {"1000"}}, nil)
+	v.do(http.MethodPost, path+"/apply", url.Values{
+		"token":   {v.token("/")},
+		"why":     {"x"},
+		"confirm": {"yes"},
+		"rate":    {"1000"},
+	}, nil)
+
 	v.until(path, ": done")
 	_, archived := v.get(path + "/discarded.jsonl")
 	require.Contains(t, archived, `"message_id":"1001"`, "after the discard it comes from the archive")
 
-	w.bury("X", message("new", `{"a":1}`, nil))
-	_, body = v.do(http.MethodPost, "/plans", url.Values{"token": {v.token("/")}, "scope": {"ticked"}, "sequence": {"6"}}, nil)
+	w.deadLetter("X", message("new", `{"a":1}`, nil))
+	_, body = v.do(http.MethodPost, "/plans", url.Values{
+		"token":    {v.token("/")},
+		"scope":    {"ticked"},
+		"sequence": {"6"},
+	}, nil)
+
 	path = jobPath(t, body)
 	require.NotContains(t, v.until(path, "Apply the plan"), "Download a copy")
 }

@@ -40,19 +40,55 @@ func foreignMessages(t testing.TB) map[string]struct {
 		message []byte
 		foreign []string
 	}{
-		"decimal128":               {join(properties(entry("price", twelveFifty...)), body), []string{`application properties "price" holds a decimal128`}},
-		"decimal64":                {join(properties(entry("price", 0x84, 1, 2, 3, 4, 5, 6, 7, 8)), body), []string{`application properties "price" holds a decimal64`}},
-		"decimal32":                {join(properties(entry("price", 0x74, 1, 2, 3, 4)), body), []string{`application properties "price" holds a decimal32`}},
-		"char":                     {join(properties(entry("letter", 0x73, 0, 0, 0, 65)), body), []string{`application properties "letter" holds a char`}},
-		"in a list":                {join(properties(entry("l", list...)), body), []string{`application properties "l" holds a value that the client library cannot decode`}},
-		"in a map in a list":       {join(properties(entry("m", nested...)), body), []string{`application properties "m" holds a value that the client library cannot decode`}},
-		"in an array":              {join(properties(entry("a", array...)), body), []string{`application properties "a" holds a value that the client library cannot decode`}},
-		"in a message annotation":  {join(wire.AppendMap(nil, wire.MessageAnnotations, []wire.Entry{entry("x-opt-a", twelveFifty...)}), body), []string{`message annotations "x-opt-a" holds a decimal128`}},
-		"in a delivery annotation": {join(wire.AppendMap(nil, wire.DeliveryAnnotations, []wire.Entry{entry("x-opt-a", twelveFifty...)}), body), []string{`delivery annotations "x-opt-a" holds a decimal128`}},
-		"in a footer":              {join(body, wire.AppendMap(nil, wire.Footer, []wire.Entry{entry("f", twelveFifty...)})), []string{`footer "f" holds a decimal128`}},
-		"as the message id":        {join([]byte{0, 0x53, 0x73, 0xC0, 18, 1}, twelveFifty, body), []string{`properties "message-id" holds a decimal128`}},
-		"as the body":              {join([]byte{0, 0x53, 0x77}, twelveFifty), []string{"value holds a decimal128"}},
-		"in a described body":      {join([]byte{0, 0x53, 0x77, 0, 0x80, 0, 0, 1, 0x37, 0, 0, 0, 1}, twelveFifty), []string{"value holds a value that the client library cannot decode"}},
+		"decimal128": {
+			join(properties(entry("price", twelveFifty...)), body),
+			[]string{`application properties "price" holds a decimal128`},
+		},
+		"decimal64": {
+			join(properties(entry("price", 0x84, 1, 2, 3, 4, 5, 6, 7, 8)), body),
+			[]string{`application properties "price" holds a decimal64`},
+		},
+		"decimal32": {
+			join(properties(entry("price", 0x74, 1, 2, 3, 4)), body),
+			[]string{`application properties "price" holds a decimal32`},
+		},
+		"char": {
+			join(properties(entry("letter", 0x73, 0, 0, 0, 65)), body),
+			[]string{`application properties "letter" holds a char`},
+		},
+		"in a list": {
+			join(properties(entry("l", list...)), body),
+			[]string{`application properties "l" holds a value that the client library cannot decode`},
+		},
+		"in a map in a list": {
+			join(properties(entry("m", nested...)), body),
+			[]string{`application properties "m" holds a value that the client library cannot decode`},
+		},
+		"in an array": {
+			join(properties(entry("a", array...)), body),
+			[]string{`application properties "a" holds a value that the client library cannot decode`},
+		},
+		"in a message annotation": {
+			join(wire.AppendMap(nil, wire.MessageAnnotations, []wire.Entry{entry("x-opt-a", twelveFifty...)}), body),
+			[]string{`message annotations "x-opt-a" holds a decimal128`},
+		},
+		"in a delivery annotation": {
+			join(wire.AppendMap(nil, wire.DeliveryAnnotations, []wire.Entry{entry("x-opt-a", twelveFifty...)}), body),
+			[]string{`delivery annotations "x-opt-a" holds a decimal128`},
+		},
+		"in a footer": {
+			join(body, wire.AppendMap(nil, wire.Footer, []wire.Entry{entry("f", twelveFifty...)})),
+			[]string{`footer "f" holds a decimal128`},
+		},
+		"as the message id": {
+			join([]byte{0, 0x53, 0x73, 0xC0, 18, 1}, twelveFifty, body),
+			[]string{`properties "message-id" holds a decimal128`},
+		},
+		"as the body": {join([]byte{0, 0x53, 0x77}, twelveFifty), []string{"value holds a decimal128"}},
+		"in a described body": {
+			join([]byte{0, 0x53, 0x77, 0, 0x80, 0, 0, 1, 0x37, 0, 0, 0, 1}, twelveFifty),
+			[]string{"value holds a value that the client library cannot decode"},
+		},
 	}
 }
 
@@ -60,7 +96,9 @@ func TestDecode_KeepsForeignValues(t *testing.T) {
 	for name, tt := range foreignMessages(t) {
 		t.Run(name, func(t *testing.T) {
 			var plain amqp.Message
-			require.Error(t, plain.UnmarshalBinary(tt.message), "if the client library decodes this, the workaround is obsolete")
+			require.Error(t, plain.UnmarshalBinary(tt.message),
+				"if the client library decodes this, the workaround is obsolete")
+
 			before := bytes.Clone(tt.message)
 			_, foreign, damage := wire.Decode(tt.message)
 			require.Equal(t, before, tt.message, "reading changes nothing")
@@ -88,16 +126,17 @@ func TestForeign_FormatsDecimals(t *testing.T) {
 
 func TestDecode_ReportsDamage(t *testing.T) {
 	for name, message := range map[string][]byte{
-		"unknown type":               properties(entry("d", 0x57, 0), entry("n", 0x54, 3)),
-		"an array of lists":          properties(entry("d", 0xE0, 4, 1, 0xC0, 0, 0)),
-		"a subject that is a number": {0, 0x53, 0x73, 0xC0, 6, 4, 0x40, 0x40, 0x40, 0x54, 1},
-		"malformed header":           {0, 0x53, 0x70, 0x41},
-		"trailing data":              append(encode(t, rich()), 1, 2),
-		"not a message":              {1, 2, 3, 4, 5, 6},
+		"unknown type":             properties(entry("d", 0x57, 0), entry("n", 0x54, 3)),
+		"array of lists":           properties(entry("d", 0xE0, 4, 1, 0xC0, 0, 0)),
+		"subject that is a number": {0, 0x53, 0x73, 0xC0, 6, 4, 0x40, 0x40, 0x40, 0x54, 1},
+		"malformed header":         {0, 0x53, 0x70, 0x41},
+		"trailing data":            append(encode(t, rich()), 1, 2),
+		"not a message":            {1, 2, 3, 4, 5, 6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var m amqp.Message
 			require.Error(t, m.UnmarshalBinary(message))
+
 			read, foreign, damage := wire.Decode(message)
 			require.NotEmpty(t, append(foreign, damage...))
 			if name == "unknown type" {
@@ -154,9 +193,11 @@ func TestConn_PreservesEncoding(t *testing.T) {
 			whole := encode(t, rich())
 			for cut := range len(tt.message) {
 				protocol := []byte("AMQP\x00\x01\x00\x00")
-				in := join(protocol, frame(1, 2, true, tt.message[:cut]), frame(1, 3, false, whole), frame(1, 2, false, tt.message[cut:]))
+				in := join(protocol, frame(1, 2, true, tt.message[:cut]), frame(1, 3, false, whole),
+					frame(1, 2, false, tt.message[cut:]))
 				out := through(t, in, 7)
 				require.Equal(t, protocol, out[:8])
+
 				for link, want := range map[byte][]byte{2: tt.message, 3: whole} {
 					var m amqp.Message
 					require.NoError(t, m.UnmarshalBinary(parts(t, out[8:])[link]), "the client library decodes it")
@@ -176,10 +217,14 @@ func TestConn_SizeLimitIgnoresWrapping(t *testing.T) {
 	}
 
 	for name, tt := range map[string]struct{ in, want []byte }{
-		"a sender":             {attach(0x42, 0x80, 0, 0, 0, 0, 0, 4, 0, 0), attach(0x42, 0x80, 0, 0, 0, 0, 0, 0, 0, 0)},
+		"sender": {
+			attach(0x42, 0x80, 0, 0, 0, 0, 0, 4, 0, 0), attach(0x42, 0x80, 0, 0, 0, 0, 0, 0, 0, 0),
+		},
 		"small limit":          {attach(0x42, 0x53, 9), attach(0x42, 0x53, 0)},
 		"sender without limit": {attach(0x42, 0x44), attach(0x42, 0x44)},
-		"a receiver":           {attach(0x41, 0x80, 0, 0, 0, 0, 0, 4, 0, 0), attach(0x41, 0x80, 0, 0, 0, 0, 0, 4, 0, 0)},
+		"receiver": {
+			attach(0x41, 0x80, 0, 0, 0, 0, 0, 4, 0, 0), attach(0x41, 0x80, 0, 0, 0, 0, 0, 4, 0, 0),
+		},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, tt.want, through(t, tt.in, 9)) })
 	}
@@ -187,14 +232,14 @@ func TestConn_SizeLimitIgnoresWrapping(t *testing.T) {
 
 func TestConn_PassesOtherFrames(t *testing.T) {
 	for name, in := range map[string][]byte{
-		"an empty frame":          {0, 0, 0, 8, 2, 0, 0, 0},
+		"empty frame":             {0, 0, 0, 8, 2, 0, 0, 0},
 		"truncated frame":         frame(1, 1, false, []byte("x"))[:12],
 		"truncated header":        frame(1, 1, false, []byte("x"))[:5],
 		"oversized frame":         {0xFF, 0xFF, 0xFF, 0xFF, 2, 0, 0, 0, 1, 2, 3, 4, 5},
-		"a size too small":        {0, 0, 0, 3, 1, 2, 3, 4, 5, 6, 7, 8, 9},
+		"size too small":          {0, 0, 0, 3, 1, 2, 3, 4, 5, 6, 7, 8, 9},
 		"invalid data offset":     {0, 0, 0, 9, 200, 0, 0, 0, 9},
 		"truncated transfer list": join([]byte{0, 0, 0, 14, 2, 0, 0, 0}, []byte{0, 0x53, 0x14, 0xC0, 9, 1}),
-		"a sasl frame":            {0, 0, 0, 12, 2, 1, 0, 0, 0, 0x53, 0x40, 0x45},
+		"sasl frame":              {0, 0, 0, 12, 2, 1, 0, 0, 0, 0x53, 0x40, 0x45},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, in, through(t, in, 5)) })
 	}

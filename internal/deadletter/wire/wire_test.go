@@ -27,8 +27,16 @@ func rich() *amqp.Message {
 		Annotations: amqp.Annotations{"x-opt-sequence-number": int64(7), "own": "stays"},
 		Properties:  &amqp.MessageProperties{MessageID: "m1", CorrelationID: id, Subject: &subject},
 		ApplicationProperties: map[string]any{
-			"null": nil, "int": int32(1), "long": int64(2), "double": 1.5, "bool": true, "bytes": []byte{1}, "when": time.UnixMilli(1),
-			"uuid": amqp.UUID{1, 2}, "ubyte": uint8(3), "text": string(make([]byte, 300)),
+			"null":   nil,
+			"int":    int32(1),
+			"long":   int64(2),
+			"double": 1.5,
+			"bool":   true,
+			"bytes":  []byte{1},
+			"when":   time.UnixMilli(1),
+			"uuid":   amqp.UUID{1, 2},
+			"ubyte":  uint8(3),
+			"text":   string(make([]byte, 300)),
 		},
 		Data: [][]byte{[]byte("ab"), make([]byte, 300)}, Footer: amqp.Annotations{"f": int32(1)},
 	}
@@ -36,7 +44,10 @@ func rich() *amqp.Message {
 
 func TestSplit_CoversMessage(t *testing.T) {
 	for name, m := range map[string]*amqp.Message{
-		"every section": rich(), "a value": {Value: "text"}, "sequences": {Sequence: [][]any{{int32(1)}, {"b", nil}}}, "nothing": {},
+		"every section": rich(),
+		"a value":       {Value: "text"},
+		"sequences":     {Sequence: [][]any{{int32(1)}, {"b", nil}}},
+		"nothing":       {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := encode(t, m)
@@ -79,12 +90,16 @@ func TestEntries_RoundTrip(t *testing.T) {
 func TestDecode_IsolatesBadEntry(t *testing.T) {
 	odd := wire.Entry{Key: []byte{0xA1, 1, 'd'}, Value: []byte{0x57}} // no type has this constructor
 	odd.Value = append(odd.Value, 0)
-	b := encode(t, &amqp.Message{Annotations: amqp.Annotations{"x-opt-sequence-number": int64(7)}, Properties: &amqp.MessageProperties{MessageID: "m1"}})
+	b := encode(t, &amqp.Message{
+		Annotations: amqp.Annotations{"x-opt-sequence-number": int64(7)},
+		Properties:  &amqp.MessageProperties{MessageID: "m1"},
+	})
 	b = wire.AppendMap(b, wire.ApplicationProperties, []wire.Entry{odd, entry("n", 0x54, 3)})
 	b = append(b, encode(t, &amqp.Message{Data: [][]byte{[]byte("body")}})...)
 	m, foreign, damage := wire.Decode(b)
 	require.Empty(t, damage)
-	require.Equal(t, []string{`application properties "d" holds a value that the client library cannot decode`}, foreign)
+	require.Equal(t, []string{`application properties "d" holds a value that the client library cannot decode`},
+		foreign)
 	require.Equal(t, int32(3), m.ApplicationProperties["n"])
 	require.Equal(t, int64(7), m.Annotations["x-opt-sequence-number"])
 	require.Equal(t, "m1", m.Properties.MessageID)
@@ -93,12 +108,17 @@ func TestDecode_IsolatesBadEntry(t *testing.T) {
 
 func TestSplit_RejectsInvalidBytes(t *testing.T) {
 	for name, b := range map[string][]byte{
-		"no descriptor": {0x40}, "unknown section": {0, 0x53, 0x10, 0x40}, "cut value": {0, 0x53, 0x75, 0xA0, 9, 1}, "cut size": {0, 0x53, 0x75, 0xB0, 0},
-		"no such type": {0, 0x53, 0x77, 0x01}, "endless description": append([]byte{0, 0x53, 0x77}, bytes.Repeat([]byte{0, 0x40}, 20)...),
+		"no descriptor":       {0x40},
+		"unknown section":     {0, 0x53, 0x10, 0x40},
+		"cut value":           {0, 0x53, 0x75, 0xA0, 9, 1},
+		"cut size":            {0, 0x53, 0x75, 0xB0, 0},
+		"no such type":        {0, 0x53, 0x77, 0x01},
+		"endless description": append([]byte{0, 0x53, 0x77}, bytes.Repeat([]byte{0, 0x40}, 20)...),
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := wire.Split(b)
 			require.Error(t, err)
+
 			_, _, damage := wire.Decode(b)
 			require.NotEmpty(t, damage)
 		})
@@ -128,10 +148,13 @@ func FuzzDecode(f *testing.F) {
 }
 
 // Decode must agree with the client library wherever that succeeds.
-func FuzzWhatTheClientLibraryDecodesIsDecodedAlike(f *testing.F) {
+func FuzzDecode_MatchesClientLibrary(f *testing.F) {
 	f.Add(encode(f, rich()))
 	f.Add(encode(f, &amqp.Message{Value: map[string]any{"a": []any{int32(1)}, "s": amqp.Symbol("x")}}))
-	f.Add(encode(f, &amqp.Message{Sequence: [][]any{{int32(1)}, {"b", nil}}, ApplicationProperties: map[string]any{"l": []int64{3}}}))
+	f.Add(encode(f, &amqp.Message{
+		Sequence:              [][]any{{int32(1)}, {"b", nil}},
+		ApplicationProperties: map[string]any{"l": []int64{3}},
+	}))
 	f.Add([]byte("\x00St@"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var want amqp.Message
@@ -146,7 +169,8 @@ func FuzzWhatTheClientLibraryDecodesIsDecodedAlike(f *testing.F) {
 		}
 
 		if got.Value = withoutSymbol(got.Value); len(got.ApplicationProperties) == 0 {
-			got.ApplicationProperties, want.ApplicationProperties = nil, nil
+			got.ApplicationProperties = nil
+			want.ApplicationProperties = nil
 		}
 
 		require.Equal(t, want, *got)

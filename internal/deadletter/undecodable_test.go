@@ -13,12 +13,16 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// buryDecimal dead-letters a message with a .NET decimal, which the client library cannot decode.
-func (w *world) buryDecimal(id string, properties servicebus.Map) int64 {
+// deadLetterDecimal dead-letters a message with a .NET decimal, which the client library cannot
+// decode.
+func (w *fixture) deadLetterDecimal(id string, properties servicebus.Map) int64 {
 	w.t.Helper()
 	ttl := uint32(1)
 	n, err := w.Send("orders", servicebus.Message{
-		Header: &servicebus.Header{TTL: &ttl}, Properties: &servicebus.Properties{MessageID: id}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte(`{"n":2}`)},
+		Header:                &servicebus.Header{TTL: &ttl},
+		Properties:            &servicebus.Properties{MessageID: id},
+		BodyKind:              servicebus.BodyData,
+		Data:                  [][]byte{[]byte(`{"n":2}`)},
 		ApplicationProperties: properties,
 	})
 	require.NoError(w.t, err)
@@ -32,45 +36,57 @@ var twelveFifty = servicebus.Decimal128{0: 0x30, 1: 0x3c, 14: 0x04, 15: 0xe2}
 func TestAct_HandlesUndecodableValues(t *testing.T) {
 	for _, front := range []int{1, 3, 10, 60} {
 		t.Run(fmt.Sprintf("%d in front", front), func(t *testing.T) {
-			inBubble(t, setup{broker: func(o *servicebus.Options) { o.AcceptAnyProperty = true }}, func(t *testing.T, w *world) {
-				var odd []int64
-				for i := range front {
-					odd = append(odd, w.buryDecimal(fmt.Sprint("odd", i), servicebus.Map{
-						{Key: "price", Value: twelveFifty}, {Key: "nested", Value: servicebus.Map{{Key: "x", Value: servicebus.Decimal64{1}}, {Key: "y", Value: servicebus.List{servicebus.Decimal32{1}, servicebus.Char(65)}}}},
-					}))
-				}
+			inBubble(t, setup{broker: func(o *servicebus.Options) { o.AcceptAnyProperty = true }},
+				func(t *testing.T, w *fixture) {
+					var odd []int64
+					for i := range front {
+						odd = append(odd, w.deadLetterDecimal(fmt.Sprint("odd", i), servicebus.Map{
+							{Key: "price", Value: twelveFifty},
+							{
+								Key: "nested",
+								Value: servicebus.Map{{Key: "x", Value: servicebus.Decimal64{1}}, {
+									Key:   "y",
+									Value: servicebus.List{servicebus.Decimal32{1}, servicebus.Char(65)},
+								}},
+							},
+						}))
+					}
 
-				plain := w.bury("Odd", message("plain", `{"n":3}`))
-				began := time.Now()
-				require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), plain)[0].Result)
-				require.Less(t, time.Since(began), 10*time.Second)
-				require.Zero(t, w.count(dead).Locked, "no lock is left behind")
+					plain := w.deadLetter("Odd", message("plain", `{"n":3}`))
+					began := time.Now()
+					require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), plain)[0].Result)
+					require.Less(t, time.Since(began), 10*time.Second)
+					require.Zero(t, w.count(dead).Locked, "no lock is left behind")
 
-				discard := command(deadletter.Discard)
-				discard.Choice.Acknowledged = true
-				require.Equal(t, deadletter.Discarded, w.act(discard, odd[0])[0].Result)
-				if front > 1 {
-					require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), odd[1])[0].Result)
-					again := command(deadletter.Resubmit)
-					again.Choice.NewTTL = deadletter.TTL(time.Hour)
-					require.Equal(t, deadletter.Resubmitted, w.act(again, odd[2])[0].Result)
-					require.Contains(t, string(w.messages("orders")[0].Encoded), string(append([]byte{0x94}, twelveFifty[:]...)), "the copy carries the decimal")
-				}
+					discard := command(deadletter.Discard)
+					discard.Choice.Acknowledged = true
+					require.Equal(t, deadletter.Discarded, w.act(discard, odd[0])[0].Result)
+					if front > 1 {
+						require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), odd[1])[0].Result)
 
-				require.Less(t, time.Since(began), time.Minute)
-				require.Equal(t, servicebus.Counts{Active: max(0, front-3), Bytes: w.count(dead).Bytes}, w.count(dead))
-			})
+						again := command(deadletter.Resubmit)
+						again.Choice.NewTTL = deadletter.TTL(time.Hour)
+						require.Equal(t, deadletter.Resubmitted, w.act(again, odd[2])[0].Result)
+						require.Contains(t, string(w.messages("orders")[0].Encoded),
+							string(append([]byte{0x94}, twelveFifty[:]...)), "the copy carries the decimal")
+					}
+
+					require.Less(t, time.Since(began), time.Minute)
+					require.Equal(t, servicebus.Counts{Active: max(0, front-3), Bytes: w.count(dead).Bytes},
+						w.count(dead))
+				})
 		})
 	}
 }
 
 func TestExport_KeepsUndecodableValues(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.buryDecimal("m1", servicebus.Map{{Key: "price", Value: twelveFifty}})
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.deadLetterDecimal("m1", servicebus.Map{{Key: "price", Value: twelveFifty}})
 		item := w.list(deadletter.Filter{})[0]
 		require.Equal(t, deadletter.NeverApplied, item.Verdict.Kind)
 		require.Equal(t, "TTLExpiredException", item.DeadLetter.Reason(), "the other properties are decoded")
 		require.Equal(t, "decimal128(12.50)", deadletter.Value(item.DeadLetter.Message.ApplicationProperties["price"]))
+
 		line, err := deadletter.ExportLine(item.DeadLetter)
 		require.NoError(t, err)
 		require.Contains(t, string(line), "encoded_b64")
@@ -79,7 +95,8 @@ func TestExport_KeepsUndecodableValues(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, item.DeadLetter.Encoded, back.Encoded)
 
-		w.buryDecimal("m2", servicebus.Map{{Key: "nested", Value: servicebus.Map{{Key: "x", Value: twelveFifty}}}})
+		w.deadLetterDecimal("m2",
+			servicebus.Map{{Key: "nested", Value: servicebus.Map{{Key: "x", Value: twelveFifty}}}})
 		line, err = deadletter.ExportLine(w.list(deadletter.Filter{MessageIDs: []string{"m2"}})[0].DeadLetter)
 		require.NoError(t, err)
 		require.Contains(t, string(line), "encoded_b64", "placeholder values are not exported")
@@ -99,11 +116,12 @@ func (b damagingBroker) Peek(ctx context.Context, from int64, limit int) ([]*dea
 }
 
 func TestDiscard_RemovesAndArchivesADamagedMessage(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		w.review = deadletter.NewReviewer(damagingBroker{w.broker()}, w.pipeline, w.journal, w.settings)
-		w.bury("X", message("damaged", `{}`))
-		n := w.bury("X", message("m1", `{"a":1}`))
+		w.deadLetter("X", message("damaged", `{}`))
+		n := w.deadLetter("X", message("m1", `{"a":1}`))
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), n)[0].Result)
+
 		discard := command(deadletter.Discard)
 		discard.Choice.Acknowledged = true
 		items := w.list(deadletter.Filter{})

@@ -14,23 +14,26 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// distant is a broker with high lock latency.
-type distant struct{ deadletter.Broker }
+// slowLockBroker is a broker with high lock latency.
+type slowLockBroker struct{ deadletter.Broker }
 
-func (d distant) Lock(ctx context.Context, most int, wait time.Duration) ([]deadletter.LockedMessage, error) {
-	locked, err := d.Broker.Lock(ctx, most, wait)
+func (d slowLockBroker) Lock(ctx context.Context, limit int, wait time.Duration) ([]deadletter.LockedMessage, error) {
+	locked, err := d.Broker.Lock(ctx, limit, wait)
 	time.Sleep(50 * time.Millisecond)
 	return locked, err
 }
 
 func TestForwarded_SparesLastDelivery(t *testing.T) {
-	inBubble(t, setup{queue: func(q *servicebus.Queue) { q.MaxDeliveryCount = 4 }}, func(t *testing.T, w *world) {
-		w.settings.Forwarded, w.settings.MaxDeliveries = true, 4
+	inBubble(t, setup{queue: func(q *servicebus.Queue) { q.MaxDeliveryCount = 4 }}, func(t *testing.T, w *fixture) {
+		w.settings.Forwarded = true
+		w.settings.MaxDeliveries = 4
 		w.send(2)
 		var forwarded []int64
 		for i := range 5 {
 			n, err := w.Send("orders", servicebus.Message{
-				Properties: &servicebus.Properties{MessageID: fmt.Sprint("f", i)}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte(`{"a":1}`)},
+				Properties:            &servicebus.Properties{MessageID: fmt.Sprint("f", i)},
+				BodyKind:              servicebus.BodyData,
+				Data:                  [][]byte{[]byte(`{"a":1}`)},
 				ApplicationProperties: servicebus.Map{{Key: "DeadLetterReason", Value: "TooLarge"}},
 			})
 			require.NoError(t, err)
@@ -54,17 +57,21 @@ func TestForwarded_SparesLastDelivery(t *testing.T) {
 }
 
 func TestForwarded_TriesLockedMessageOnce(t *testing.T) {
-	inBubble(t, setup{settings: func(s *deadletter.Settings) { s.Forwarded = true }}, func(t *testing.T, w *world) {
+	inBubble(t, setup{settings: func(s *deadletter.Settings) { s.Forwarded = true }}, func(t *testing.T, w *fixture) {
 		n, err := w.Send("orders", servicebus.Message{
-			Properties: &servicebus.Properties{MessageID: "f"}, BodyKind: servicebus.BodyData, Data: [][]byte{[]byte(`{"a":1}`)},
+			Properties:            &servicebus.Properties{MessageID: "f"},
+			BodyKind:              servicebus.BodyData,
+			Data:                  [][]byte{[]byte(`{"a":1}`)},
 			ApplicationProperties: servicebus.Map{{Key: "DeadLetterReason", Value: "TooLarge"}},
 		})
+
 		require.NoError(t, err)
 		_, err = w.forwardedBroker().Lock(t.Context(), 1, time.Second)
 		require.NoError(t, err)
 		w.send(3)
 		w.review = deadletter.NewReviewer(w.forwardedBroker(), w.pipeline, w.journal, w.settings)
 		require.Equal(t, deadletter.Locked, w.act(command(deadletter.Reprocess), n)[0].Result)
+
 		deliveries := 0
 		for _, m := range w.messages("orders")[1:] {
 			deliveries += int(m.Deliveries())
@@ -76,12 +83,12 @@ func TestForwarded_TriesLockedMessageOnce(t *testing.T) {
 
 // Each operator locks messages that precede another's target.
 func TestLocks_ConcurrentOperatorsDoNotDeadlock(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(200, plain)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(200, plain)
 		var people sync.WaitGroup
 		begun := time.Now()
 		for _, n := range []int64{180, 150, 120, 90, 60, 30} {
-			review := deadletter.NewReviewer(distant{w.broker()}, w.pipeline, w.journal, w.settings)
+			review := deadletter.NewReviewer(slowLockBroker{w.broker()}, w.pipeline, w.journal, w.settings)
 			people.Go(func() {
 				out, err := review.Act(t.Context(), command(deadletter.Reprocess), n)
 				if err != nil || out.Result != deadletter.Applied {
@@ -98,15 +105,16 @@ func TestLocks_ConcurrentOperatorsDoNotDeadlock(t *testing.T) {
 
 // Both copies are dropped. Neither dead letter may be mistaken for the other's copy.
 func TestResubmit_DistinguishesIdenticalDeadLetters(t *testing.T) {
-	inBubble(t, setup{queue: detectsTenMinutes}, func(t *testing.T, w *world) {
-		first := w.bury("X", message("m1", `{"a":1}`))
+	inBubble(t, setup{queue: detectsTenMinutes}, func(t *testing.T, w *fixture) {
+		first := w.deadLetter("X", message("m1", `{"a":1}`))
 		time.Sleep(11 * time.Minute)
-		second := w.bury("X", message("m1", `{"a":1}`))
+		second := w.deadLetter("X", message("m1", `{"a":1}`))
 		var people sync.WaitGroup
 		for _, n := range []int64{first, second} {
 			review := w.reviewer()
 			people.Go(func() {
-				if out, err := review.Act(t.Context(), command(deadletter.Resubmit), n); err != nil || out.Result != deadletter.NotSeen {
+				if out, err := review.Act(t.Context(), command(deadletter.Resubmit), n); err != nil ||
+					out.Result != deadletter.NotSeen {
 					t.Errorf("%d: %v %v", n, out, err)
 				}
 			})
@@ -117,13 +125,15 @@ func TestResubmit_DistinguishesIdenticalDeadLetters(t *testing.T) {
 	})
 }
 
-// jumbled delivers the last message first, like a broker that orders by dead-letter time.
-type jumbled struct {
+// reorderingBroker delivers the last message first, like a broker that orders by dead-letter time.
+type reorderingBroker struct {
 	deadletter.Broker
 	kept []deadletter.LockedMessage
 }
 
-func (j *jumbled) Lock(ctx context.Context, most int, wait time.Duration) ([]deadletter.LockedMessage, error) {
+func (j *reorderingBroker) Lock(
+	ctx context.Context, limit int, wait time.Duration,
+) ([]deadletter.LockedMessage, error) {
 	if len(j.kept) == 0 {
 		var err error
 		if j.kept, err = j.Broker.Lock(ctx, 400, wait); err != nil {
@@ -131,16 +141,16 @@ func (j *jumbled) Lock(ctx context.Context, most int, wait time.Duration) ([]dea
 		}
 		slices.Reverse(j.kept)
 	}
-	n := min(most, len(j.kept))
+	n := min(limit, len(j.kept))
 	out := j.kept[:n]
 	j.kept = j.kept[n:]
 	return out, nil
 }
 
 func TestLocks_AcceptAnyDeliveryOrder(t *testing.T) {
-	inBubble(t, setup{}, func(t *testing.T, w *world) {
-		w.many(60, plain)
-		w.review = deadletter.NewReviewer(&jumbled{Broker: w.broker()}, w.pipeline, w.journal, w.settings)
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		w.seedMany(60, plain)
+		w.review = deadletter.NewReviewer(&reorderingBroker{Broker: w.broker()}, w.pipeline, w.journal, w.settings)
 		begun := time.Now()
 		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), 3)[0].Result)
 		require.Less(t, time.Since(begun), 5*time.Second)

@@ -24,8 +24,9 @@ import (
 
 const dead = "orders/$DeadLetterQueue"
 
-// world connects the Service Bus emulator, the worker's pipeline, and an in-memory store and journal.
-type world struct {
+// fixture connects the Service Bus emulator, the worker's pipeline, and an in-memory store and
+// journal.
+type fixture struct {
 	*servicebus.Broker
 	t        *testing.T
 	faults   *fault.Plan
@@ -46,24 +47,39 @@ type setup struct {
 	settings func(*deadletter.Settings)
 }
 
-func inBubble(t *testing.T, s setup, f func(t *testing.T, w *world)) {
+func inBubble(t *testing.T, s setup, f func(t *testing.T, w *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, s)
+		w := newFixture(t, s)
 		f(t, w)
 		require.Empty(t, w.Refusals(), "the review must use only what the embedded Service Bus implements")
 	})
 }
 
-func newWorld(t *testing.T, s setup) *world {
+func newFixture(t *testing.T, s setup) *fixture {
 	t.Helper()
-	w := &world{t: t, faults: fault.Script(), history: history.New(), mem: storetest.NewMem(), journal: &memoryJournal{}}
-	queue := servicebus.Queue{Name: "orders", DefaultMessageTimeToLive: servicebus.Forever, DeadLetteringOnMessageExpiration: true}
+	w := &fixture{
+		t:       t,
+		faults:  fault.Script(),
+		history: history.New(),
+		mem:     storetest.NewMem(),
+		journal: &memoryJournal{},
+	}
+
+	queue := servicebus.Queue{
+		Name:                             "orders",
+		DefaultMessageTimeToLive:         servicebus.Forever,
+		DeadLetteringOnMessageExpiration: true,
+	}
 	if s.queue != nil {
 		s.queue(&queue)
 	}
 
-	o := servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{queue}}, Faults: w.faults, History: w.history}
+	o := servicebus.Options{
+		Config:  servicebus.Config{Queues: []servicebus.Queue{queue}},
+		Faults:  w.faults,
+		History: w.history,
+	}
 	if s.broker != nil {
 		s.broker(&o)
 	}
@@ -94,23 +110,32 @@ func handle(_ context.Context, m worker.Message) (worker.Effects, error) {
 }
 
 // reviewer returns a reviewer with its own connection.
-func (w *world) reviewer() *deadletter.Reviewer {
+func (w *fixture) reviewer() *deadletter.Reviewer {
 	w.t.Helper()
 	return deadletter.NewReviewer(w.broker(), w.pipeline, w.journal, w.settings)
 }
 
-func (w *world) broker() *amqpbroker.Broker {
+func (w *fixture) broker() *amqpbroker.Broker {
 	w.t.Helper()
-	b, err := amqpbroker.New(amqpbroker.Options{ConnectionString: w.ConnectionString("embedded.test"), Queue: "orders", Dial: w.Dial})
+	b, err := amqpbroker.New(amqpbroker.Options{
+		ConnectionString: w.ConnectionString("embedded.test"),
+		Queue:            "orders",
+		Dial:             w.Dial,
+	})
 	require.NoError(w.t, err)
 	w.t.Cleanup(b.Close)
 	return b
 }
 
 // forwardedBroker reads dead letters from the queue itself.
-func (w *world) forwardedBroker() *amqpbroker.Broker {
+func (w *fixture) forwardedBroker() *amqpbroker.Broker {
 	w.t.Helper()
-	b, err := amqpbroker.New(amqpbroker.Options{ConnectionString: w.ConnectionString("embedded.test"), Queue: "orders", Forwarded: true, Dial: w.Dial})
+	b, err := amqpbroker.New(amqpbroker.Options{
+		ConnectionString: w.ConnectionString("embedded.test"),
+		Queue:            "orders",
+		Forwarded:        true,
+		Dial:             w.Dial,
+	})
 	require.NoError(w.t, err)
 	w.t.Cleanup(b.Close)
 	return b
@@ -122,20 +147,20 @@ func message(id, body string) *amqp.Message {
 	return m
 }
 
-// bury dead-letters a message and returns its sequence number. It bypasses the SDK, so the reason
-// can have any type.
-func (w *world) bury(reason any, m *amqp.Message) int64 {
+// deadLetter dead-letters a message and returns its sequence number. It bypasses the SDK, so the
+// reason can have any type.
+func (w *fixture) deadLetter(reason any, m *amqp.Message) int64 {
 	w.t.Helper()
 	encoded, err := m.MarshalBinary()
 	require.NoError(w.t, err)
 	sequence, err := w.SendEncoded("orders", encoded)
 	require.NoError(w.t, err)
-	w.buryAll(reason)
+	w.deadLetterAll(reason)
 	return sequence
 }
 
-// buryAll dead-letters everything in the queue.
-func (w *world) buryAll(reason any) {
+// deadLetterAll dead-letters everything in the queue.
+func (w *fixture) deadLetterAll(reason any) {
 	w.t.Helper()
 	ctx := w.t.Context()
 	c := w.connect()
@@ -143,24 +168,26 @@ func (w *world) buryAll(reason any) {
 
 	session, err := c.NewSession(ctx, nil)
 	require.NoError(w.t, err)
-	r, err := session.NewReceiver(ctx, "orders", &amqp.ReceiverOptions{Credit: 200, SettlementMode: amqp.ReceiverSettleModeSecond.Ptr()})
+	r, err := session.NewReceiver(ctx, "orders",
+		&amqp.ReceiverOptions{Credit: 200, SettlementMode: amqp.ReceiverSettleModeSecond.Ptr()})
 	require.NoError(w.t, err)
 	for w.count("orders").Active+w.count("orders").Locked > 0 {
 		m, err := r.Receive(ctx, nil)
 		require.NoError(w.t, err)
-		require.NoError(w.t, r.RejectMessage(ctx, m, &amqp.Error{Condition: "com.microsoft:dead-letter", Info: map[string]any{"DeadLetterReason": reason}}))
+		require.NoError(w.t, r.RejectMessage(ctx, m,
+			&amqp.Error{Condition: "com.microsoft:dead-letter", Info: map[string]any{"DeadLetterReason": reason}}))
 	}
 }
 
 // connect opens a connection with all permissions.
-func (w *world) connect() *amqp.Conn {
+func (w *fixture) connect() *amqp.Conn {
 	w.t.Helper()
 	c, err := w.authorized(w.t.Context())
 	require.NoError(w.t, err)
 	return c
 }
 
-func (w *world) count(path string) servicebus.Counts {
+func (w *fixture) count(path string) servicebus.Counts {
 	w.t.Helper()
 	c, err := w.Counts(path)
 	require.NoError(w.t, err)
@@ -168,7 +195,7 @@ func (w *world) count(path string) servicebus.Counts {
 }
 
 // messages returns the messages at a path.
-func (w *world) messages(path string) []*deadletter.DeadLetter {
+func (w *fixture) messages(path string) []*deadletter.DeadLetter {
 	w.t.Helper()
 	snapshots, err := w.Messages(path)
 	require.NoError(w.t, err)
@@ -180,7 +207,7 @@ func (w *world) messages(path string) []*deadletter.DeadLetter {
 }
 
 // list returns the matching dead letters with their verdicts.
-func (w *world) list(f deadletter.Filter) []deadletter.Item {
+func (w *fixture) list(f deadletter.Filter) []deadletter.Item {
 	w.t.Helper()
 	var out []deadletter.Item
 	for item, err := range w.review.List(w.t.Context(), f) {
@@ -191,7 +218,7 @@ func (w *world) list(f deadletter.Filter) []deadletter.Item {
 }
 
 // apply stores the message, as the worker would have.
-func (w *world) apply(id, body string) {
+func (w *fixture) apply(id, body string) {
 	w.t.Helper()
 	r := w.pipeline.Process(w.t.Context(), deadletter.Parse(encode(w.t, message(id, body))).Received())
 	require.True(w.t, r.Committed(), "%+v", r)
@@ -209,7 +236,7 @@ func command(a deadletter.Action) deadletter.Command {
 }
 
 // act runs a command and returns the outcomes in sequence order.
-func (w *world) act(o deadletter.Command, sequences ...int64) []deadletter.Outcome {
+func (w *fixture) act(o deadletter.Command, sequences ...int64) []deadletter.Outcome {
 	w.t.Helper()
 	o.Patience = w.patience
 	if len(sequences) == 1 {
@@ -231,16 +258,20 @@ func (w *world) act(o deadletter.Command, sequences ...int64) []deadletter.Outco
 }
 
 // imported imports one message and returns its outcome.
-func imported(t *testing.T, r *deadletter.Reviewer, o deadletter.Command, l *deadletter.DeadLetter) (out deadletter.Outcome) {
+func imported(
+	t *testing.T, r *deadletter.Reviewer, o deadletter.Command, l *deadletter.DeadLetter,
+) (out deadletter.Outcome) {
 	t.Helper()
-	_, err := r.Import(t.Context(), deadletter.Application{Command: o, Outcome: func(x deadletter.Outcome) { out = x }}, []*deadletter.DeadLetter{l})
+	_, err := r.Import(t.Context(), deadletter.Application{Command: o, Outcome: func(x deadletter.Outcome) { out = x }},
+		[]*deadletter.DeadLetter{l})
 	require.NoError(t, err)
 	return out
 }
 
-func (w *world) dryImport(o deadletter.Command, l *deadletter.DeadLetter) (out deadletter.Outcome) {
+func (w *fixture) dryImport(o deadletter.Command, l *deadletter.DeadLetter) (out deadletter.Outcome) {
 	w.t.Helper()
-	require.NoError(w.t, w.review.DryRunImport(w.t.Context(), o, []*deadletter.DeadLetter{l}, func(x deadletter.Outcome) { out = x }))
+	require.NoError(w.t,
+		w.review.DryRunImport(w.t.Context(), o, []*deadletter.DeadLetter{l}, func(x deadletter.Outcome) { out = x }))
 	return out
 }
 

@@ -13,13 +13,13 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter"
 )
 
-// gate is a journal that blocks appends until it is opened.
-type gate struct {
+// gatedJournal is a journal that blocks appends until it is opened.
+type gatedJournal struct {
 	deadletter.Journal
 	reached, open chan struct{}
 }
 
-func (g gate) Append(ctx context.Context, e deadletter.Entry) error {
+func (g gatedJournal) Append(ctx context.Context, e deadletter.Entry) error {
 	select {
 	case g.reached <- struct{}{}:
 	default:
@@ -34,16 +34,27 @@ func (g gate) Append(ctx context.Context, e deadletter.Entry) error {
 
 func TestPlan_QueuesAndCancels(t *testing.T) {
 	kept := &memoryJournal{}
-	g := gate{kept, make(chan struct{}, 1), make(chan struct{})}
+	g := gatedJournal{kept, make(chan struct{}, 1), make(chan struct{})}
 	w := startWith(t, kept, g, nil)
-	w.story()
+	w.seedVerdicts()
 	v := w.visit()
 	token := v.token("/")
 	apply := func(sequence string) string {
-		_, body := v.do(http.MethodPost, "/plans", url.Values{"token": {token}, "scope": {"ticked"}, "sequence": {sequence}}, nil)
+		_, body := v.do(http.MethodPost, "/plans", url.Values{
+			"token":    {token},
+			"scope":    {"ticked"},
+			"sequence": {sequence},
+		}, nil)
+
 		path := jobPath(t, body)
 		v.until(path, "Apply the plan")
-		status, _ := v.do(http.MethodPost, path+"/apply", url.Values{"token": {token}, "why": {"x"}, "confirm": {"yes"}, "rate": {"100"}}, nil)
+		status, _ := v.do(http.MethodPost, path+"/apply", url.Values{
+			"token":   {token},
+			"why":     {"x"},
+			"confirm": {"yes"},
+			"rate":    {"100"},
+		}, nil)
+
 		require.Equal(t, http.StatusOK, status)
 		return path
 	}
@@ -61,20 +72,21 @@ func TestPlan_QueuesAndCancels(t *testing.T) {
 	require.Contains(t, body, "is being applied")
 	v.do(http.MethodPost, third+"/stop", url.Values{"token": {token}}, nil)
 	require.Contains(t, v.until(third, "not finished"), "cancelled while queued")
+
 	close(g.open)
 	v.until(first, ": done")
 	v.until(second, ": done")
 	require.Equal(t, 3, w.dead(), "the plan that was stopped did nothing")
-	require.NotContains(t, kept.said(), "3 reprocess")
+	require.NotContains(t, kept.dump(), "3 reprocess")
 }
 
-// partial is a journal that cannot be written for the first messages.
-type partial struct {
+// flakyJournal is a journal that cannot be written for the first messages.
+type flakyJournal struct {
 	deadletter.Journal
 	last int64
 }
 
-func (p partial) Append(ctx context.Context, e deadletter.Entry) error {
+func (p flakyJournal) Append(ctx context.Context, e deadletter.Entry) error {
 	if e.Sequence <= p.last {
 		return errors.New("no")
 	}
@@ -83,17 +95,18 @@ func (p partial) Append(ctx context.Context, e deadletter.Entry) error {
 
 func TestPlan_ResumesBehindFailures(t *testing.T) {
 	kept := &memoryJournal{}
-	w := startWith(t, kept, partial{kept, 12}, nil)
+	w := startWith(t, kept, flakyJournal{kept, 12}, nil)
 	for i := range 14 {
-		w.bury("X", message(fmt.Sprint("m", i), `{"a":1}`, nil))
+		w.deadLetter("X", message(fmt.Sprint("m", i), `{"a":1}`, nil))
 	}
 
 	v := w.visit()
-	path := w.aPlan()
+	path := w.planAll()
 	form := url.Values{"token": {v.token(path)}, "why": {"x"}, "confirm": {"yes"}, "rate": {"1000"}}
 	_, _ = v.do(http.MethodPost, path+"/apply", form, nil)
 	require.Contains(t, v.until(path, "not finished"), "Resume")
 	require.Equal(t, 14, w.dead())
+
 	_, _ = v.do(http.MethodPost, path+"/apply", form, nil)
 	v.until(path, "14 of 14 processed")
 	require.Equal(t, 12, w.dead())

@@ -54,6 +54,7 @@ func (d dice) focusOnSessionOrder(s *scenario) {
 	s.claims = false
 	s.intervene = false
 	s.partitions = 1
+	s.lookFirst = d.percent(75) // a redelivery then finds the record of a reused key
 	s.storeFaults = true
 	s.brokerFaults = true
 	d.redraw(s)
@@ -96,10 +97,11 @@ func (d dice) focusOnHotDocument(s *scenario) {
 
 	s.claims = false
 	s.intervene = false
+	s.sessions = false
 	s.defaultTTL = false
 	s.lookFirst = false
 	s.partitions = 1
-	s.replicas = oneOf(d, 1, 1, 2)
+	s.replicas = oneOf(d, 1, 1, 1, 2)
 	s.concurrency = 4
 	d.redraw(s)
 
@@ -112,9 +114,11 @@ func (d dice) focusOnHotDocument(s *scenario) {
 		}
 		s.routes[i] = r
 	}
+	s.routes[0].rules = []rule{{always, action{verb: commit, writes: []write{{upsert, hot}}}}}
 
 	// The second message of a pair arrives while the first awaits the response to its commit.
 	for i, m := range s.messages {
+		m.route = i % 2 * (1 + d.IntN(len(s.routes)-1))
 		m.at = time.Duration(1+i/2)*time.Second + time.Duration(i%2)*slow*3/2 + d.duration(slow/2)
 		s.incidents = append(s.incidents, incident{at: m.at - time.Millisecond, kind: foreignWrite, id: hot})
 	}

@@ -30,77 +30,56 @@ type Options struct {
 	// Transactions is true if the store also supports read sets, inserts, versioned deletes, routes
 	// and claim steps. Without them, only the ETags that a handler passes protect its reads.
 	Transactions bool
+	// Predicates is true if the store also evaluates Cosmos DB predicates, in patch conditions and
+	// as a [worker.QueryStore], over documents in the format and with the TTLs of cosmosstore.
+	Predicates bool
 	// Remove deletes a document by id, as another service would. For parts, see
 	// [identity.PartDocumentID]. If it is nil, the tests that need it are skipped.
 	Remove func(s worker.Store, documentID string)
 }
 
-// Run checks the contract of [worker.Store] with stores from open. Each must be empty, or at least
-// hold none of [OddKeys]; the other keys of the tests are new each time.
+// Run tests the [worker.Store] contract on stores returned by open. A store need not be empty, but
+// must not contain any of [OddKeys]. All other keys are unique to a run.
 func Run(t *testing.T, open func(t *testing.T) worker.Store, o Options) {
 	t.Helper()
 	tests := []struct {
-		name string
-		kept bool // by a store with these options
-		run  func(b *bench)
+		name      string
+		supported bool
+		run       func(f *fixture)
 	}{
-		{"one document is created, found, and carries what the commit said", true, createsOne},
-		{"several documents are created together and found together", true, createsSeveral},
-		{"a delivery recognises its own write by its nonce", true, recognisesOwnWrite},
-		{"equal content by another delivery is a duplicate, however it is written", true, recognisesDuplicate},
-		{"other content is a conflict and leaves what is stored untouched", true, recognisesConflict},
-		{"a conflict is judged by the parameters that are stored", true, judgesByStoredParameters},
-		{"of fifty copies at once one creates and all others see it", true, createsOnceOfFifty},
-		{"of two contents at once one creates and the other conflicts", true, createsOneOfTwo},
-		{"no order is ever found without its lines", true, neverFindsHalf},
-		{"every odd key has a document of its own that can be read back", true, keepsOddKeysApart},
-		{"a sender's field overrides nothing", true, isNotOverridden},
-		{"nothing is found under an id that nobody used", true, findsNothing},
-		{"what is too large is refused for ever and leaves nothing behind", !o.Unbounded, refusesTooLarge},
-		{
-			"more documents than fit one transaction are refused for ever and leave nothing behind",
-			!o.Unbounded,
-			refusesTooMany,
-		},
-		{"what no database can take is refused for ever and leaves nothing behind", true, refusesImpossible},
-		{
-			"a call whose context has ended fails as unavailable or has its effect, and can be repeated",
-			true,
-			endsWithContext,
-		},
-		{"a store that works says that it is ready", true, isReady},
-		{"a document that expired is forgotten", o.TTL && o.Bubble, forgetsExpired},
-		{"an order of which somebody removed a line is not a duplicate", o.Remove != nil, missesRemoved},
-		{"a line that expired by its own time is not missed", o.TTL && o.Bubble, missesNoExpired},
-		{"a line that exists without its order is never overwritten", o.Remove != nil, blockedByRemains},
-		{"changes are made together with the record, and once", o.Changes, changesOnce},
-		{
-			"more changes than fit one transaction, or larger ones, are refused as the handler's fault",
-			o.Changes && !o.Unbounded,
-			refusesTooManyChanges,
-		},
-		{"a change under an ETag that is old changes nothing", o.Changes, changesUnderETag},
-		{"changes that race for one document all come out in it", o.Changes, debitsExactly},
-		{"of events in any order the newest is kept, and of the others the record alone", o.Changes, keepsNewest},
-		{"a change that does not fit its document is refused with what to do", o.Changes, refusesChanges},
-		{"numbers that a change leaves alone keep their text", o.Changes, keepsNumbers},
-		{
-			"of fifty claims at once one is made, completed once, and nothing committed before",
-			o.Changes,
-			claimsOnceOfFifty,
-		},
-		{"a claim is recognised by its nonce when it is made and when it is renewed", o.Changes, recognisesOwnClaim},
-		{
-			"a claim that is renewed stays in progress, and one that is not ends by the clock of the store",
-			o.Changes && o.Bubble,
-			renewsClaims,
-		},
-		{
-			"a claim whose lease has ended is taken over once, and who had it commits nothing",
-			o.Changes && o.Bubble,
-			takesClaimsOver,
-		},
-		{"a claim that was released is as good as none, and its number is counted on", o.Changes, releasesClaims},
+		{"creates one document", true, createsOne},
+		{"creates several documents", true, createsSeveral},
+		{"recognises its own write", true, recognisesOwnWrite},
+		{"equivalent JSON is a duplicate", true, recognisesDuplicate},
+		{"a conflict changes nothing", true, recognisesConflict},
+		{"compares with the stored fingerprint parameters", true, judgesByStoredParameters},
+		{"concurrent duplicates commit once", true, racesDuplicates},
+		{"concurrent conflicts have one winner", true, racesConflicts},
+		{"commits are atomic", true, commitsAtomically},
+		{"unusual keys do not collide", true, keepsOddKeysApart},
+		{"content cannot override metadata", true, protectsMetadata},
+		{"an unknown ID is not found", true, findsNothing},
+		{"rejects an oversized document", !o.Unbounded, rejectsTooLarge},
+		{"rejects too many documents", !o.Unbounded, rejectsTooMany},
+		{"rejects invalid documents", true, rejectsInvalid},
+		{"a cancelled commit can be retried", true, retriesAfterCancel},
+		{"reports readiness", true, isReady},
+		{"an expired key can be reused", o.TTL && o.Bubble, forgetsExpired},
+		{"an expired part is not missing", o.TTL && o.Bubble, ignoresExpiredParts},
+		{"a deleted part is missing", o.Remove != nil, reportsRemovedParts},
+		{"an orphaned part is not overwritten", o.Remove != nil, keepsOrphanedParts},
+		{"rejects changes beyond the transaction limits", o.Changes && !o.Unbounded, rejectsTooManyChanges},
+		{"applies changes once", o.Changes, changesOnce},
+		{"an outdated ETag fails the commit", o.Changes, changesUnderETag},
+		{"concurrent changes lose no update", o.Changes, racesChanges},
+		{"the newest version wins", o.Changes, keepsNewest},
+		{"rejects changes that cannot be applied", o.Changes, rejectsChanges},
+		{"untouched numbers keep their precision", o.Changes, keepsNumbers},
+		{"concurrent claims have one winner", o.Changes, racesClaims},
+		{"recognises its own claim", o.Changes, recognisesOwnClaim},
+		{"a released claim is absent but keeps its number", o.Changes, releasesClaims},
+		{"a claim expires unless renewed", o.Changes && o.Bubble, renewsClaims},
+		{"an expired claim is taken over once", o.Changes && o.Bubble, takesClaimsOver},
 		{"an outdated read fails the commit", o.Transactions, rejectsOutdatedReads},
 		{"validation leaves documents unchanged", o.Transactions, leavesReadsUnchanged},
 		{"an insert does not overwrite", o.Transactions, insertsOnce},
@@ -108,31 +87,37 @@ func Run(t *testing.T, open func(t *testing.T) worker.Store, o Options) {
 		{"a versioned delete makes older versions stale", o.Transactions, ordersDeletes},
 		{"the record keeps the routed type", o.Transactions, keepsRoute},
 		{"a claim keeps its steps", o.Transactions, keepsSteps},
-		{"messages are kept with the commit until they are sent, and no longer", true, keepsMessages},
-		{"of messages that were partly sent only the others are kept", true, keepsWhatIsLeft},
-		{"nothing is to be sent for a commit that did not happen", true, keepsNoMessagesOfOthers},
-		{"of relays at once one takes messages up, and none what was sent", true, takesUpOnce},
-		{"a reply is kept for its time once it was sent", o.TTL, replaysMessages},
+		{"evaluates patch conditions", o.Predicates, evaluatesConditions},
+		{"other outcomes take precedence over a false condition", o.Predicates, ranksConditionLast},
+		{"rejects invalid predicates", o.Predicates, rejectsInvalidPredicates},
+		{"evaluates queries", o.Predicates, evaluatesQueries},
+		{"a query returns only the partition's user documents", o.Predicates, queriesUserDocuments},
+		{"created documents can be queried and patched", o.Predicates, changesCreatedDocuments},
+		{"expired documents match nothing", o.Predicates && o.Bubble, hidesExpiredDocuments},
+		{"keeps outgoing messages until sent", true, keepsMessages},
+		{"keeps the remainder of a partial send", true, keepsUnsentRemainder},
+		{"a failed commit adds no outgoing messages", true, dropsUncommittedMessages},
+		{"concurrent relays have one winner", true, takesUpOnce},
+		{"keeps a sent reply for the replay window", o.TTL, replaysMessages},
 	}
 
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if !tt.kept {
-				t.Skip("the options say that the store does not keep this rule, or that its time is real")
+			if !tt.supported {
+				t.Skip("not enabled by storetest.Options")
 			}
 
 			body := func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				tt.run(
-					&bench{
-						T:       t,
-						ctx:     ctx,
-						store:   open(t),
-						options: o,
-						prefix:  fmt.Sprintf("%x-", time.Now().UnixNano()),
-					},
-				)
+
+				tt.run(&fixture{
+					T:       t,
+					ctx:     ctx,
+					store:   open(t),
+					options: o,
+					prefix:  fmt.Sprintf("%x-", time.Now().UnixNano()),
+				})
 			}
 			if o.Bubble {
 				synctest.Test(t, body)
@@ -144,38 +129,38 @@ func Run(t *testing.T, open func(t *testing.T) worker.Store, o Options) {
 	}
 }
 
-// bench is the fixture for one contract test.
-type bench struct {
+// A fixture holds the state of one contract test.
+type fixture struct {
 	*testing.T
-	ctx     context.Context //nolint:containedctx // the bound of one test
+	ctx     context.Context //nolint:containedctx // the test's deadline
 	store   worker.Store
 	options Options
 	prefix  string
 }
 
-// commit admits a message and makes the commit of a new delivery of it, with an order and lines.
-func (b *bench) commit(id, body string, lines int) (worker.Commit, worker.Rehash) {
-	b.Helper()
-	return b.commitBy(admission.Config{}, b.prefix+id, body, lines)
+// commit returns the commit of a new message: an order with the given number of lines.
+func (f *fixture) commit(id, body string, lines int) (worker.Commit, worker.Rehash) {
+	f.Helper()
+	return f.commitWith(admission.Config{}, f.prefix+id, body, lines)
 }
 
-func (b *bench) commitBy(c admission.Config, id, body string, lines int) (worker.Commit, worker.Rehash) {
-	b.Helper()
+func (f *fixture) commitWith(c admission.Config, id, body string, lines int) (worker.Commit, worker.Rehash) {
+	f.Helper()
 	a, err := admission.New(c)
-	b.succeeds(err, "the configuration of admission")
+	f.succeeds(err, "admission.New")
 
 	// Each commit uses a distinct message, because redeliveries are judged differently from
 	// duplicates.
-	sequence, enqueued := rand64(), time.Now().Add(-time.Second).UTC().Truncate(time.Millisecond)
-	m, refusal := a.Admit(
-		&azservicebus.ReceivedMessage{
-			MessageID:      id,
-			Body:           []byte(body),
-			SequenceNumber: &sequence,
-			EnqueuedTime:   &enqueued,
-		},
-	)
-	b.must(refusal == nil, "the message is refused: %v", refusal)
+	sequence := randomSequence()
+	enqueued := time.Now().Add(-time.Second).UTC().Truncate(time.Millisecond)
+	m, refusal := a.Admit(&azservicebus.ReceivedMessage{
+		MessageID:      id,
+		Body:           []byte(body),
+		SequenceNumber: &sequence,
+		EnqueuedTime:   &enqueued,
+	})
+	f.must(refusal == nil, "admission rejected the message: %v", refusal)
+
 	commit := worker.Commit{
 		Key: m.Key, DocumentID: m.DocumentID, Attempt: rand.Text(), Fingerprint: m.Fingerprint,
 		MessageID: m.MessageID, SequenceNumber: sequence, EnqueuedAt: enqueued,
@@ -192,33 +177,29 @@ func (b *bench) commitBy(c admission.Config, id, body string, lines int) (worker
 	return commit, func(r fingerprint.Parameters) (fingerprint.Fingerprint, error) { return a.Rehash(m, r) }
 }
 
-// rand64 is a sequence number that no other message has.
-func rand64() int64 { return mathrand.Int64N(1<<53) + 1 }
+func randomSequence() int64 { return mathrand.Int64N(1<<53) + 1 }
 
-// judge commits and judges, and fails the test on an error.
-func (b *bench) judge(c worker.Commit, rehash worker.Rehash) (worker.Judgement, worker.Outcome) {
-	b.Helper()
-	o, err := b.store.Commit(b.ctx, c)
-	b.succeeds(err, "commit")
-	b.must(o.Calls > 0, "a store counts its requests: Outcome.Calls is %d", o.Calls)
+// judge commits c and returns its judgement. It fails the test on an error.
+func (f *fixture) judge(c worker.Commit, rehash worker.Rehash) (worker.Judgement, worker.Outcome) {
+	f.Helper()
+	o, err := f.store.Commit(f.ctx, c)
+	f.succeeds(err, "commit")
+	f.must(o.Calls > 0, "Outcome.Calls: want at least 1, got %d", o.Calls)
 	return worker.Judge(c, o, rehash), o
 }
 
-// judged commits, and ends the test unless the judgement is the wanted one.
-func (b *bench) judged(want worker.Judgement, c worker.Commit, rehash worker.Rehash) worker.Outcome {
-	b.Helper()
-	j, o := b.judge(c, rehash)
-	b.equal(want, j, "the judgement of %s", c.MessageID)
+// requireJudgement commits c and fails the test unless its judgement is want.
+func (f *fixture) requireJudgement(want worker.Judgement, c worker.Commit, rehash worker.Rehash) worker.Outcome {
+	f.Helper()
+	j, o := f.judge(c, rehash)
+	f.equal(want, j, "the judgement of %s", c.MessageID)
 	return o
 }
 
 // find returns the record of a commit, which must be stored.
-func (b *bench) find(c worker.Commit) worker.Record {
-	b.Helper()
-	r, err := b.store.Find(b.ctx, c.Partition, c.DocumentID)
-	b.succeeds(err, "find %s", c.MessageID)
+func (f *fixture) find(c worker.Commit) worker.Record {
+	f.Helper()
+	r, err := f.store.Find(f.ctx, c.Partition, c.DocumentID)
+	f.succeeds(err, "find %s", c.MessageID)
 	return r
 }
-
-// wait lets time pass in the bubble of a test.
-func (b *bench) wait(d time.Duration) { time.Sleep(d) }

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/orderworker/orderworker/worker"
@@ -19,13 +20,13 @@ type Fault struct {
 	Panic any
 }
 
-// A Store is one that keeps messages too.
+// A Store is a [worker.Store] with an outbox.
 type Store interface {
 	worker.Store
 	worker.Outbox
 }
 
-// Faulty makes a store fail. It is safe for concurrent use.
+// Faulty injects faults into a store. It is safe for concurrent use.
 type Faulty struct {
 	Store
 
@@ -48,7 +49,7 @@ func (f *Faulty) OnCommit(decide func(n int, c worker.Commit) *Fault) { f.decide
 // OnReady sets the function that returns the result of the nth call of Ready.
 func (f *Faulty) OnReady(ready func(n int) error) { f.ready.Store(&ready) }
 
-// Down makes every call fail with err, until Up.
+// Down makes Commit and Ready fail with err until Up is called.
 func (f *Faulty) Down(err error) {
 	f.OnCommit(func(int, worker.Commit) *Fault { return &Fault{Err: err} })
 	f.OnReady(func(int) error { return err })
@@ -60,7 +61,7 @@ func (f *Faulty) Up() {
 	f.OnReady(func(int) error { return nil })
 }
 
-// Commits returns the number of commits that were asked for.
+// Commits returns the number of calls to Commit.
 func (f *Faulty) Commits() int { return int(f.commits.Load()) }
 
 // Probes returns the number of calls to Ready.
@@ -90,6 +91,16 @@ func (f *Faulty) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, e
 	}
 
 	return worker.Outcome{Calls: 1}, fault.Err
+}
+
+// Query implements [worker.QueryStore]. It fails if the wrapped store does not.
+func (f *Faulty) Query(ctx context.Context, partition, predicate string, args []any) (worker.QueryResult, error) {
+	store, ok := f.Store.(worker.QueryStore)
+	if !ok {
+		return worker.QueryResult{}, fmt.Errorf("storetest: %T does not implement worker.QueryStore", f.Store)
+	}
+
+	return store.Query(ctx, partition, predicate, args)
 }
 
 // Ready implements [worker.Store].

@@ -1,10 +1,9 @@
-// Package storetest holds the contract that every [worker.Store] must pass, a reference store in
-// memory, and a wrapper that makes a store fail. It is for tests only: no shipped program imports
-// it.
+// Package storetest provides the contract tests for [worker.Store], an in-memory store, and a
+// wrapper that injects faults. It is for tests only.
 //
-// To test a handler without a broker and without a database, give it to a [worker.Pipeline] with a
-// [Mem], which takes it through admission, commit and judgement: see the example. With the real
-// clients and the real store: package workertest. To test a store of your own, call [Run].
+// To test a handler without a broker or a database, run it in a [worker.Pipeline] on a [Mem], as in
+// the example. To use the Azure SDKs and cosmosstore instead, see package workertest. To test your
+// own store, call [Run].
 package storetest
 
 import (
@@ -22,36 +21,48 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// Mem is an in-memory store that satisfies the contract and enforces the limits of Cosmos DB. It
-// does not evaluate patch conditions; use package workertest for those. Create one with [NewMem].
-// It is safe for concurrent use.
+// Mem is an in-memory store that satisfies the contract and enforces the limits of Cosmos DB.
+// Create one with [NewMem]. It is safe for concurrent use.
+//
+// It evaluates patch conditions and queries like the Cosmos DB emulator in testenv, and returns an
+// error for syntax outside that subset. It has no container, so it adds no partition key member and
+// has no unique keys or default TTL.
 type Mem struct {
 	mu         sync.Mutex
-	documents  map[string]document     // of messages, by place
-	creations  map[string]int          // how often a first document was created, expired ones included
-	entities   map[string]worker.State // what messages change, by partition and id
-	outboxes   map[string]outbox       // by the place of the first document
-	tombstones map[string]tombstone    // keyed like entities
+	documents  map[string]document  // created by messages, by documentKey
+	creations  map[string]int       // commits per document ID, including expired ones
+	entities   map[entityKey]entity // written by changes; they shadow documents
+	outboxes   map[string]outbox    // by the documentKey of the first document
+	tombstones map[entityKey]tombstone
 	etags      int
 }
 
-// document is a document of a message. One that has expired stays, so that it is not missed.
+// A document is created by a message. Expired ones are kept, to tell them from missing parts.
 type document struct {
 	worker.Document
-	partition string
-	expires   time.Time     // zero: never
-	record    worker.Record // of a first document
+	key     entityKey
+	etag    string
+	expires time.Time     // zero: never
+	record  worker.Record // only in a message's first document
 }
 
-var _ Store = (*Mem)(nil)
+var (
+	_ Store             = (*Mem)(nil)
+	_ worker.QueryStore = (*Mem)(nil)
+)
 
 // NewMem returns an empty store.
 func NewMem() *Mem {
-	return &Mem{documents: map[string]document{}, creations: map[string]int{}, entities: map[string]worker.State{},
-		outboxes: map[string]outbox{}, tombstones: map[string]tombstone{}}
+	return &Mem{
+		documents:  map[string]document{},
+		creations:  map[string]int{},
+		entities:   map[entityKey]entity{},
+		outboxes:   map[string]outbox{},
+		tombstones: map[entityKey]tombstone{},
+	}
 }
 
-// lock begins a call, unless its context has ended.
+// lock locks m, unless ctx has ended.
 func (m *Mem) lock(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return &worker.UnavailableError{Cause: err}
@@ -60,8 +71,8 @@ func (m *Mem) lock(ctx context.Context) error {
 	return nil
 }
 
-// place is where a document is kept: by its id alone in a partition of the message's own.
-func place(partition, documentID, id string) string {
+// documentKey returns a document's key in Mem.documents. In the default partition that is its ID.
+func documentKey(partition, documentID, id string) string {
 	if cmp.Or(partition, documentID) == documentID {
 		return id
 	}
@@ -75,7 +86,7 @@ func (m *Mem) etagLocked() string {
 
 // Commit implements [worker.Store].
 func (m *Mem) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
-	if err := fits(c); err != nil {
+	if err := checkLimits(c); err != nil {
 		return worker.Outcome{}, err
 	}
 	if err := m.lock(ctx); err != nil {
@@ -83,7 +94,7 @@ func (m *Mem) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, erro
 	}
 	defer m.mu.Unlock()
 
-	first := place(c.PartitionKey(), c.DocumentID, c.DocumentID)
+	first := documentKey(c.PartitionKey(), c.DocumentID, c.DocumentID)
 	if stored, ok := m.liveLocked(first); ok && !completes(c, stored.record) {
 		record := m.recordLocked(stored)
 		return worker.Outcome{Existing: &record, Calls: 2, Charge: 3}, nil
@@ -102,20 +113,32 @@ func (m *Mem) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, erro
 
 	created := map[string]document{}
 	if !c.WithoutRecord || len(c.Documents) > 0 {
+		if len(c.Documents) > 0 && m.changedExistsLocked(entityKey{c.PartitionKey(), c.DocumentID}) {
+			return worker.Outcome{Existing: &worker.Record{DocumentID: c.DocumentID}, Calls: 2, Charge: 3}, nil
+		}
 		created[first] = newDocument(c, stale)
 	}
 
 	for _, d := range c.Documents[min(1, len(c.Documents)):] {
-		id := place(c.PartitionKey(), c.DocumentID, identity.PartDocumentID(c.DocumentID, d.Name))
-		if _, taken := m.liveLocked(id); taken {
+		key := entityKey{c.PartitionKey(), identity.PartDocumentID(c.DocumentID, d.Name)}
+		at := documentKey(key.partition, c.DocumentID, key.id)
+		if _, taken := m.liveLocked(at); taken {
 			return worker.Outcome{Blocking: d.Name, Calls: 1, Charge: 2}, nil
 		}
-		created[id] = document{Document: d, partition: c.PartitionKey(), expires: expiry(d.TTL)}
+
+		d.Content = bytes.Clone(d.Content)
+		created[at] = document{Document: d, key: key, expires: expiry(d.TTL)}
 	}
 
-	maps.Copy(m.documents, created)
+	for at, d := range created {
+		if d.Content != nil {
+			d.etag = m.etagLocked()
+			delete(m.entities, d.key)
+		}
+		m.documents[at] = d
+	}
 	maps.Copy(m.entities, changed)
-	m.buryLocked(c)
+	m.updateTombstoneLocked(c)
 	if len(c.Messages) > 0 {
 		m.outboxes[first] = m.newOutboxLocked(c)
 	}
@@ -148,7 +171,7 @@ func (m *Mem) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error
 	}
 	defer m.mu.Unlock()
 
-	first := place(c.PartitionKey(), c.DocumentID, c.DocumentID)
+	first := documentKey(c.PartitionKey(), c.DocumentID, c.DocumentID)
 	claim := *c.Claim
 	if stored, ok := m.liveLocked(first); ok {
 		switch old := stored.record.Claim; {
@@ -163,18 +186,23 @@ func (m *Mem) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error
 		}
 	}
 
-	claim.ETag, claim.Since = m.etagLocked(), time.Now()
-	c.Documents, c.Messages = nil, nil
+	claim.ETag = m.etagLocked()
+	claim.Since = time.Now()
+	c.Documents = nil
+	c.Messages = nil
+
 	d := newDocument(c, false)
-	d.record.CommittedAt, d.record.Claim = time.Time{}, &claim
+	d.record.CommittedAt = time.Time{}
+	d.record.Claim = &claim
 	d.record.Steps = slices.Clone(c.Steps)
 	m.documents[first] = d
+
 	taken := claim
 	return worker.Outcome{Claim: &taken, Calls: 1, Charge: 6}, nil
 }
 
-// fits rejects a commit that Cosmos DB could never store.
-func fits(c worker.Commit) error {
+// checkLimits rejects a commit that Cosmos DB could never store.
+func checkLimits(c worker.Commit) error {
 	if err := storable.Check(c); err != nil {
 		return err
 	}
@@ -219,9 +247,9 @@ func expiry(ttl time.Duration) time.Time {
 	return time.Now().Add(ttl)
 }
 
-// newDocument is the first document of a commit, with its record, or the record alone.
+// newDocument returns a commit's first document with its record, or only the record.
 func newDocument(c worker.Commit, stale bool) document {
-	d := document{partition: c.PartitionKey()}
+	d := document{key: entityKey{c.PartitionKey(), c.DocumentID}}
 	f := c.Fingerprint
 	d.record = worker.Record{
 		DocumentID:     c.DocumentID,
@@ -246,7 +274,8 @@ func newDocument(c worker.Commit, stale bool) document {
 	d.Document = c.Documents[0]
 	d.expires = expiry(d.TTL)
 	d.Content = bytes.Clone(d.Content)
-	d.record.Type, d.record.Content = d.Type, d.Content
+	d.record.Type = d.Type
+	d.record.Content = d.Content
 	for _, part := range c.Documents[1:] {
 		d.record.Parts = append(d.record.Parts, part.Name)
 	}
@@ -260,16 +289,15 @@ func (m *Mem) Find(ctx context.Context, partition, documentID string) (worker.Re
 		return worker.Record{}, err
 	}
 	defer m.mu.Unlock()
-	first, ok := m.liveLocked(place(partition, documentID, documentID))
+	first, ok := m.liveLocked(documentKey(partition, documentID, documentID))
 	if !ok || first.record.Claim != nil && first.record.Claim.Released {
 		return worker.Record{}, worker.ErrNotFound
 	}
 	return m.recordLocked(first), nil
 }
 
-// Documents returns the documents that are stored for a document id, as the handler returned them:
-// the first one, and the others in their order. Those that are missing or have expired are left
-// out.
+// Documents returns the documents created under a document ID, as the handler returned them. It
+// omits removed and expired ones.
 func (m *Mem) Documents(documentID string) []worker.Document {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -311,15 +339,15 @@ func (m *Mem) Len() int {
 	return n
 }
 
-// Creations returns how often the documents under an id were created.
+// Creations returns the number of successful commits for a document ID.
 func (m *Mem) Creations(documentID string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.creations[documentID]
 }
 
-// Plant stores a record under an id, as another program would: one without key and fingerprint is
-// any other document.
+// Plant stores a record under an ID, as another program would. A record without a key and a
+// fingerprint stands for an ordinary document.
 func (m *Mem) Plant(id string, r worker.Record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -331,6 +359,8 @@ func (m *Mem) Plant(id string, r worker.Record) {
 func (m *Mem) Remove(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
+	delete(m.entities, m.documents[id].key)
 	delete(m.documents, id)
 }
 
@@ -352,7 +382,8 @@ func (m *Mem) recordLocked(d document) worker.Record {
 
 	r.MissingParts = nil
 	for _, part := range r.Parts {
-		if _, stored := m.documents[place(d.partition, r.DocumentID, identity.PartDocumentID(r.DocumentID, part))]; !stored {
+		id := identity.PartDocumentID(r.DocumentID, part)
+		if _, stored := m.documents[documentKey(d.key.partition, r.DocumentID, id)]; !stored {
 			r.MissingParts = append(r.MissingParts, part)
 		}
 	}

@@ -3,6 +3,7 @@ package storetest_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -16,11 +17,16 @@ import (
 
 func TestMem_Contract(t *testing.T) {
 	storetest.Run(t, func(*testing.T) worker.Store { return storetest.NewMem() }, storetest.Options{
-		Bubble: true, TTL: true, Changes: true, Transactions: true, Remove: func(s worker.Store, id string) { s.(*storetest.Mem).Remove(id) },
+		Bubble:       true,
+		TTL:          true,
+		Changes:      true,
+		Transactions: true,
+		Predicates:   true,
+		Remove:       func(s worker.Store, id string) { s.(*storetest.Mem).Remove(id) },
 	})
 }
 
-// unbounded hides the bounds of a store, as a store that has none would.
+// unbounded imitates a store without transaction limits.
 type unbounded struct{ *storetest.Mem }
 
 func (u unbounded) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
@@ -31,11 +37,13 @@ func (u unbounded) Commit(ctx context.Context, c worker.Commit) (worker.Outcome,
 }
 
 func TestUnbounded_Contract(t *testing.T) {
-	storetest.Run(t, func(*testing.T) worker.Store { return unbounded{storetest.NewMem()} }, storetest.Options{Bubble: true, Unbounded: true})
+	open := func(*testing.T) worker.Store { return unbounded{storetest.NewMem()} }
+	storetest.Run(t, open, storetest.Options{Bubble: true, Unbounded: true})
 }
 
 func TestFaulty_Contract(t *testing.T) {
-	storetest.Run(t, func(*testing.T) worker.Store { return storetest.NewFaulty(storetest.NewMem()) }, storetest.Options{Changes: true, Transactions: true})
+	open := func(*testing.T) worker.Store { return storetest.NewFaulty(storetest.NewMem()) }
+	storetest.Run(t, open, storetest.Options{Changes: true, Transactions: true, Predicates: true})
 }
 
 func TestMem_ExternalWrites(t *testing.T) {
@@ -49,7 +57,7 @@ func TestMem_ExternalWrites(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "line-1", o.Blocking)
 	require.Nil(t, o.Existing)
-	require.Equal(t, 1, m.Len(), "nothing was created beside the stray line")
+	require.Equal(t, 1, m.Len(), "only the orphaned part exists")
 
 	m.Remove(line)
 	o, err = m.Commit(t.Context(), order)
@@ -62,22 +70,25 @@ func TestMem_ExternalWrites(t *testing.T) {
 }
 
 func TestMem_EnforcesServiceLimits(t *testing.T) {
+	deep := strings.Repeat(`{"a":`, 128) + "1" + strings.Repeat("}", 128)
 	for name, d := range map[string]worker.Document{
-		"a reserved type":          {Type: "request", Content: []byte(`{}`)},
-		"the type of the id":       {Type: "id", Content: []byte(`{}`)},
-		"content that is no JSON":  {Type: "order", Content: []byte(`{"x":}`)},
-		"a name twice":             {Type: "order", Content: []byte(`{"x":1,"x":2}`)},
-		"a number beyond a double": {Type: "order", Content: []byte(`{"x":1e999}`)},
-		"nesting beyond the limit": {Type: "order", Content: []byte(strings.Repeat(`{"a":`, 128) + "1" + strings.Repeat("}", 128))},
-		"a text that is not UTF-8": {Type: "order", Content: []byte("{\"a\":\"\xff\"}")},
-		"a first document by name": {Name: "a", Type: "order", Content: []byte(`{}`)},
-		"a fraction of a second":   {Type: "order", Content: []byte(`{}`), TTL: time.Millisecond},
+		"reserved type":        {Type: "request", Content: []byte(`{}`)},
+		"type named id":        {Type: "id", Content: []byte(`{}`)},
+		"invalid JSON":         {Type: "order", Content: []byte(`{"x":}`)},
+		"duplicate member":     {Type: "order", Content: []byte(`{"x":1,"x":2}`)},
+		"float64 overflow":     {Type: "order", Content: []byte(`{"x":1e999}`)},
+		"nested too deeply":    {Type: "order", Content: []byte(deep)},
+		"invalid UTF-8":        {Type: "order", Content: []byte("{\"a\":\"\xff\"}")},
+		"named first document": {Name: "a", Type: "order", Content: []byte(`{}`)},
+		"fractional TTL":       {Type: "order", Content: []byte(`{}`), TTL: time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := storetest.NewMem()
-			_, err := m.Commit(t.Context(), worker.Commit{Key: identity.Text("7"), DocumentID: "7", Documents: []worker.Document{d}})
-			var refused *worker.UnstorableError
-			require.ErrorAs(t, err, &refused)
+			_, err := m.Commit(
+				t.Context(),
+				worker.Commit{Key: identity.Text("7"), DocumentID: "7", Documents: []worker.Document{d}},
+			)
+			require.ErrorAs(t, err, new(*worker.UnstorableError))
 			require.Zero(t, m.Len())
 		})
 	}
@@ -98,46 +109,77 @@ func TestMem_Documents(t *testing.T) {
 	require.Nil(t, m.Documents("8"))
 }
 
-func TestMem_RejectsConditions(t *testing.T) {
+func TestMem_ReportsUnsupportedSyntax(t *testing.T) {
+	const predicate = "udf.even(c.n)"
+
 	m := storetest.NewMem()
 	m.Put("p", "e", []byte(`{"n":1}`))
 	_, err := m.Commit(t.Context(), worker.Commit{Key: identity.Text("7"), DocumentID: "7", Partition: "p",
-		Changes: []worker.Change{worker.Patch("e", worker.Set("/n", 2)).If("from c where c.n = 0")}})
-	require.ErrorContains(t, err, "evaluates no conditions")
+		Changes: []worker.Change{worker.Patch("e", worker.Set("/n", 2)).Where(predicate)}})
+	require.ErrorContains(t, err, "storetest.Mem cannot evaluate")
+
+	_, err = m.Query(t.Context(), "p", predicate, nil)
+	require.ErrorContains(t, err, "storetest.Mem cannot evaluate")
+
 	state, err := m.Read(t.Context(), "p", "e")
 	require.NoError(t, err)
 	require.JSONEq(t, `{"n":1}`, string(state.Content))
 }
 
-// TestMem_Patch holds the patches of the store in memory against what the service
-// makes of them.
+func TestMem_LimitsQueryResults(t *testing.T) {
+	m := storetest.NewMem()
+	for i := range 1001 {
+		m.Put("p", fmt.Sprint(i), []byte(`{}`))
+	}
+
+	result, err := m.Query(t.Context(), "p", "c.id != '0'", nil)
+	require.NoError(t, err)
+	require.Len(t, result.Documents, 1000)
+
+	_, err = m.Query(t.Context(), "p", "true", nil)
+	require.ErrorContains(t, err, "more than 1000 documents")
+}
+
 func TestMem_Patch(t *testing.T) {
+	const numbers = `"n":12345678901234567890,"p":1.10}`
+	replace := worker.PatchOperation{Kind: worker.PatchReplace, Path: "/a", Value: 2}
+
 	for name, tt := range map[string]struct {
 		operation    worker.PatchOperation
-		before, want string // no want: it is refused
+		before, want string // want is empty if the patch fails
 	}{
-		"set a member":                      {worker.Set("/a", 2), `{"a":1}`, `{"a":2}`},
-		"set a new member":                  {worker.Set("/b/c", 2), `{"b":{}}`, `{"b":{"c":2}}`},
-		"set below nothing":                 {worker.Set("/b/c", 2), `{}`, ``},
-		"set an element":                    {worker.Set("/l/1", 9), `{"l":[1,2,3]}`, `{"l":[1,9,3]}`},
-		"add inserts an element":            {worker.Add("/l/1", 9), `{"l":[1,2,3]}`, `{"l":[1,9,2,3]}`},
-		"add appends an element":            {worker.Add("/l/-", 9), `{"l":[1,2,3]}`, `{"l":[1,2,3,9]}`},
-		"add beyond the end":                {worker.Add("/l/7", 9), `{"l":[1,2,3]}`, ``},
-		"add a member":                      {worker.Add("/a", "x"), `{}`, `{"a":"x"}`},
-		"remove a member":                   {worker.Remove("/a"), `{"a":1,"b":1}`, `{"b":1}`},
-		"remove an element":                 {worker.Remove("/l/0"), `{"l":[1,2,3]}`, `{"l":[2,3]}`},
-		"remove nothing":                    {worker.Remove("/a"), `{}`, ``},
-		"replace a member":                  {worker.PatchOperation{Kind: worker.PatchReplace, Path: "/a", Value: 2}, `{"a":1}`, `{"a":2}`},
-		"replace nothing":                   {worker.PatchOperation{Kind: worker.PatchReplace, Path: "/a", Value: 2}, `{}`, ``},
-		"increment":                         {worker.Increment("/a", 2), `{"a":40}`, `{"a":42}`},
-		"increment nothing":                 {worker.Increment("/a", 2), `{}`, `{"a":2}`},
-		"increment a text":                  {worker.Increment("/a", 2), `{"a":"40"}`, ``},
-		"a number that is left alone stays": {worker.Set("/a", 2), `{"a":1,"n":12345678901234567890,"p":1.10}`, `{"a":2,"n":12345678901234567890,"p":1.10}`},
+		"set a member":               {worker.Set("/a", 2), `{"a":1}`, `{"a":2}`},
+		"set a new member":           {worker.Set("/b/c", 2), `{"b":{}}`, `{"b":{"c":2}}`},
+		"set an escaped name":        {worker.Set("/a~1b~0", 2), `{}`, `{"a/b~":2}`},
+		"set without a parent":       {worker.Set("/b/c", 2), `{}`, ``},
+		"set an element":             {worker.Set("/l/1", 9), `{"l":[1,2,3]}`, `{"l":[1,9,3]}`},
+		"add inserts an element":     {worker.Add("/l/1", 9), `{"l":[1,2,3]}`, `{"l":[1,9,2,3]}`},
+		"add appends an element":     {worker.Add("/l/-", 9), `{"l":[1,2,3]}`, `{"l":[1,2,3,9]}`},
+		"add at the length":          {worker.Add("/l/0", 9), `{"l":[]}`, `{"l":[9]}`},
+		"add beyond the end":         {worker.Add("/l/7", 9), `{"l":[1,2,3]}`, ``},
+		"add a member":               {worker.Add("/a", "x"), `{}`, `{"a":"x"}`},
+		"remove a member":            {worker.Remove("/a"), `{"a":1,"b":1}`, `{"b":1}`},
+		"remove an element":          {worker.Remove("/l/0"), `{"l":[1,2,3]}`, `{"l":[2,3]}`},
+		"remove a missing member":    {worker.Remove("/a"), `{}`, ``},
+		"replace a member":           {replace, `{"a":1}`, `{"a":2}`},
+		"replace a missing member":   {replace, `{}`, ``},
+		"increment":                  {worker.Increment("/a", 2), `{"a":40}`, `{"a":42}`},
+		"increment a missing member": {worker.Increment("/a", 2), `{}`, `{"a":2}`},
+		"increment a string":         {worker.Increment("/a", 2), `{"a":"40"}`, ``},
+		"untouched numbers":          {worker.Set("/a", 2), `{"a":1,` + numbers, `{"a":2,` + numbers},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := storetest.NewMem()
 			m.Put("p", "e", []byte(tt.before))
-			_, err := m.Commit(t.Context(), worker.Commit{Key: identity.Text("7"), DocumentID: "7", Partition: "p", Changes: []worker.Change{worker.Patch("e", tt.operation)}})
+			_, err := m.Commit(
+				t.Context(),
+				worker.Commit{
+					Key:        identity.Text("7"),
+					DocumentID: "7",
+					Partition:  "p",
+					Changes:    []worker.Change{worker.Patch("e", tt.operation)},
+				},
+			)
 			state, readErr := m.Read(t.Context(), "p", "e")
 			require.NoError(t, readErr)
 			if tt.want == "" {
@@ -155,7 +197,7 @@ func TestFaulty_Applied(t *testing.T) {
 	for _, applied := range []bool{false, true} {
 		m := storetest.NewMem()
 		f := storetest.NewFaulty(m)
-		lost := errors.New("the answer is lost")
+		lost := errors.New("response lost")
 		f.OnCommit(func(n int, _ worker.Commit) *storetest.Fault {
 			if n > 1 {
 				return nil
@@ -163,7 +205,12 @@ func TestFaulty_Applied(t *testing.T) {
 			return &storetest.Fault{Err: lost, Applied: applied}
 		})
 
-		c := worker.Commit{Key: identity.Text("7"), DocumentID: "7", Attempt: "a", Documents: []worker.Document{{Type: "order", Content: []byte(`{}`)}}}
+		c := worker.Commit{
+			Key:        identity.Text("7"),
+			DocumentID: "7",
+			Attempt:    "a",
+			Documents:  []worker.Document{{Type: "order", Content: []byte(`{}`)}},
+		}
 		_, err := f.Commit(t.Context(), c)
 		require.ErrorIs(t, err, lost)
 		require.Equal(t, applied, m.Len() == 1)

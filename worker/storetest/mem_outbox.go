@@ -12,9 +12,10 @@ import (
 // outbox holds one commit's unsent messages.
 type outbox struct {
 	worker.Unsent
-	committed          []worker.Sending // those of Messages that were sent included
-	committedAt, touch time.Time
-	expires            time.Time // zero: not until it was sent
+	committed   []worker.Sending // including those already sent
+	committedAt time.Time
+	modifiedAt  time.Time
+	expires     time.Time // zero while unsent
 }
 
 func (m *Mem) newOutboxLocked(c worker.Commit) outbox {
@@ -22,7 +23,7 @@ func (m *Mem) newOutboxLocked(c worker.Commit) outbox {
 	return outbox{
 		committed:   messages,
 		committedAt: time.Now(),
-		touch:       time.Now(),
+		modifiedAt:  time.Now(),
 		Unsent: worker.Unsent{
 			Partition:  c.PartitionKey(),
 			DocumentID: c.DocumentID,
@@ -36,13 +37,14 @@ func (m *Mem) newOutboxLocked(c worker.Commit) outbox {
 func (m *Mem) outboxLocked(at string) (outbox, bool) {
 	o, ok := m.outboxes[at]
 	o.Age = time.Since(o.committedAt)
-	o.Idle = time.Since(o.touch)
+	o.Idle = time.Since(o.modifiedAt)
 	return o, ok && (o.expires.IsZero() || time.Now().Before(o.expires))
 }
 
-// touchLocked stores an outbox as changed now.
+// touchLocked stores an outbox with a new ETag and modification time.
 func (m *Mem) touchLocked(at string, o outbox) {
-	o.ETag, o.touch = m.etagLocked(), time.Now()
+	o.ETag = m.etagLocked()
+	o.modifiedAt = time.Now()
 	m.outboxes[at] = o
 }
 
@@ -52,7 +54,7 @@ func (m *Mem) Pending(ctx context.Context, partition, documentID string) (worker
 		return worker.Unsent{}, err
 	}
 	defer m.mu.Unlock()
-	if o, ok := m.outboxLocked(place(partition, documentID, documentID)); ok {
+	if o, ok := m.outboxLocked(documentKey(partition, documentID, documentID)); ok {
 		return o.Unsent, nil
 	}
 	return worker.Unsent{}, worker.ErrNotFound
@@ -62,7 +64,7 @@ func (m *Mem) Pending(ctx context.Context, partition, documentID string) (worker
 func (m *Mem) Overdue(
 	ctx context.Context,
 	untouched time.Duration,
-	most int,
+	limit int,
 	wanted func(worker.Unsent) bool,
 ) ([]worker.Unsent, error) {
 	if err := m.lock(ctx); err != nil {
@@ -80,7 +82,7 @@ func (m *Mem) Overdue(
 	slices.SortFunc(found, func(a, b worker.Unsent) int {
 		return cmp.Or(cmp.Compare(b.Age, a.Age), cmp.Compare(a.DocumentID, b.DocumentID))
 	})
-	return found[:min(len(found), most)], nil
+	return found[:min(len(found), limit)], nil
 }
 
 // TakeUp implements [worker.Outbox].
@@ -89,7 +91,7 @@ func (m *Mem) TakeUp(ctx context.Context, u worker.Unsent) (worker.Unsent, error
 		return u, err
 	}
 	defer m.mu.Unlock()
-	at := place(u.Partition, u.DocumentID, u.DocumentID)
+	at := documentKey(u.Partition, u.DocumentID, u.DocumentID)
 	o, ok := m.outboxLocked(at)
 	if !ok || o.ETag != u.ETag {
 		return u, &worker.StateMovedError{Document: u.DocumentID}
@@ -106,13 +108,14 @@ func (m *Mem) Sent(ctx context.Context, u worker.Unsent) error {
 	}
 	defer m.mu.Unlock()
 
-	at := place(u.Partition, u.DocumentID, u.DocumentID)
+	at := documentKey(u.Partition, u.DocumentID, u.DocumentID)
 	o, ok := m.outboxLocked(at)
 	switch {
 	case !ok || o.Replayed && (!u.Replayed || len(u.Left) == 0):
 		return nil
 	case len(u.Left) > 0:
-		o.Replayed, o.expires = false, time.Time{}
+		o.Replayed = false
+		o.expires = time.Time{}
 		o.LastError = u.LastError
 		o.Messages = slices.DeleteFunc(slices.Clone(o.committed),
 			func(s worker.Sending) bool { return !slices.Contains(u.Left, s.Name) })

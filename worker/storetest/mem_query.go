@@ -1,0 +1,130 @@
+package storetest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/query"
+	"github.com/orderworker/orderworker/internal/storable"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+// The limits of cosmosstore.
+const (
+	maxQueryDocuments = 1000
+	maxQueryBytes     = 4 << 20
+)
+
+// Query implements [worker.QueryStore]. It fails if the result exceeds 1,000 documents or 4 MiB.
+func (m *Mem) Query(ctx context.Context, partition, predicate string, args []any) (worker.QueryResult, error) {
+	condition, err := query.ParseCondition("FROM c WHERE (" + predicate + ")")
+	if err != nil {
+		return worker.QueryResult{}, fmt.Errorf("storetest.Mem cannot evaluate the predicate: %w", err)
+	}
+	parameters, err := queryParameters(args)
+	if err != nil {
+		return worker.QueryResult{}, err
+	}
+
+	if err := m.lock(ctx); err != nil {
+		return worker.QueryResult{}, err
+	}
+	defer m.mu.Unlock()
+
+	result := worker.QueryResult{Calls: 1, Charge: 3}
+	size := 0
+	for _, id := range m.idsLocked(partition) {
+		e := m.entityLocked(entityKey{partition, id})
+		if e.matches(id, condition, parameters) {
+			e.Content = withID(e.Content, id)
+			result.Documents = append(result.Documents, worker.Read{ID: id, State: e.State})
+			size += len(e.Content)
+		}
+	}
+
+	if len(result.Documents) > maxQueryDocuments || size > maxQueryBytes {
+		return worker.QueryResult{}, fmt.Errorf(
+			"storetest: the query matches more than %d documents or %d MiB; narrow it",
+			maxQueryDocuments, maxQueryBytes>>20)
+	}
+
+	return result, nil
+}
+
+func queryParameters(args []any) (map[string]any, error) {
+	parameters := map[string]any{}
+	for i, arg := range args {
+		name := fmt.Sprint("@", i+1)
+		text, err := json.Marshal(arg)
+		if err == nil {
+			parameters[name], err = jsondoc.Parse(text)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("storetest: query parameter %s: %w", name, err)
+		}
+	}
+
+	return parameters, nil
+}
+
+// idsLocked returns the sorted IDs in a partition, including those of deleted documents.
+func (m *Mem) idsLocked(partition string) []string {
+	var ids []string
+	for key := range m.entities {
+		if key.partition == partition {
+			ids = append(ids, key.id)
+		}
+	}
+	for _, d := range m.documents {
+		if d.key.partition == partition {
+			ids = append(ids, d.key.id)
+		}
+	}
+
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// checkCondition returns an error if a patch has a condition that e does not meet.
+func checkCondition(c worker.Change, e entity) error {
+	if c.Condition == "" {
+		return nil
+	}
+
+	condition, err := query.ParseCondition(c.Condition)
+	if err != nil {
+		return storable.Never(reason.NeverStorable, "storetest.Mem cannot evaluate the condition on %q: %v.", c.ID, err)
+	}
+	if !e.matches(c.ID, condition, nil) {
+		return &worker.StateMovedError{Document: c.ID, Cause: worker.ErrConditionFailed}
+	}
+
+	return nil
+}
+
+// matches reports whether the document exists and meets a condition.
+func (e entity) matches(id string, condition query.Condition, parameters map[string]any) bool {
+	doc, err := jsondoc.ParseObject(e.Content)
+	if err != nil {
+		return false
+	}
+
+	doc.Set(storable.MemberID, id)
+	doc.Set("_etag", e.ETag)
+
+	return condition.Matches(doc, parameters)
+}
+
+// withID adds the id member to a valid JSON object, without rounding its numbers.
+func withID(content []byte, id string) []byte {
+	members := map[string]json.RawMessage{}
+	_ = json.Unmarshal(content, &members)
+	members[storable.MemberID], _ = json.Marshal(id)
+	content, _ = json.Marshal(members)
+
+	return content
+}

@@ -86,6 +86,7 @@ func TestCompat_JournalPreventsASecondResubmit(t *testing.T) {
 		entries := strings.Count(read(t, dir, "documents.jsonl"), `"type":"deadLetterAction"`)
 		require.Len(t, decode[[]any](t, d.run("", "deadletter log -o json")), entries)
 
+		d = d.on(d.queue, raisedBodyLimit)
 		d.run(messages(plain, "d7"), "send") // the copy that the release resubmitted
 		d.run(d.deadLetters(t, dir, "archive.jsonl"),
 			"deadletter import - --as resubmit --ttl 1h --execute --accept-unknown-program"+audit)
@@ -98,6 +99,8 @@ func TestCompat_JournalPreventsASecondResubmit(t *testing.T) {
 
 func TestCompat_DeadLettersKeepTheirVerdicts(t *testing.T) {
 	eachBaseline(t, func(t *testing.T, d deployment, dir string) {
+		d = d.on(d.queue, raisedBodyLimit)
+
 		// Messages that carry dead-letter properties are reviewed as forwarded dead letters.
 		d.run(d.deadLetters(t, dir, "export.jsonl"), "send")
 

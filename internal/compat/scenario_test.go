@@ -21,6 +21,8 @@ const (
 	withLines = `{"amount":40,"lines":[{"sku":"a"},{"sku":"b"}]}`
 	// audit holds the flags that every review action needs.
 	audit = " --actor operator --reason upgrade"
+	// raisedBodyLimit overrides the 5-byte limit that the review would inherit from the manifest.
+	raisedBodyLimit = "WORKER_BODY_MAX_BYTES=1000"
 )
 
 // separateRecords names the setting as every release spells it.
@@ -73,7 +75,7 @@ func playScenario(d deployment, dir string) map[string]string {
 	log := d.process(messages(`{"amount":41}`, "d1") + messages(`"text"`, "d3"))
 	d.on(d.queue, "WORKER_BODY_MAX_BYTES=5").process(messages(plain, "d1", "d5", "d6", "d7"))
 
-	d = d.on(d.queue, "WORKER_BODY_MAX_BYTES=1000") // otherwise the review adopts the worker's limit
+	d = d.on(d.queue, raisedBodyLimit)
 	d.run("", "deadletter reprocess 6"+audit)
 	d.run("", "deadletter discard 7 --accept-warning"+audit+" --archive", filepath.Join(dir, "archive.jsonl"))
 	d.run("", "deadletter import --as resubmit --execute"+audit, filepath.Join(dir, "archive.jsonl"))

@@ -75,7 +75,7 @@ func TestExamine_UnreadableShowsStoredDocument(t *testing.T) {
 		items := w.list(deadletter.Filter{})
 		require.JSONEq(t, `{"n":1}`, string(items[0].Stored))
 		require.Empty(t, items[0].Absence)
-		require.NotContains(t, items[0].Verdict.Detail, "could be read was applied")
+		require.Contains(t, items[0].Verdict.Detail, "with this key was committed")
 		require.Contains(t, items[1].Absence, "Nothing is stored under its key")
 		require.Contains(t, items[1].Verdict.Detail, items[1].Absence, "the web UI and the CLI agree")
 		require.Contains(t, items[2].Absence, "no key")

@@ -64,7 +64,7 @@ func TestDecide_UnknownRecordIsNotOutage(t *testing.T) {
 		Reason: reason.StoredRecordUnknown,
 		Detail: "Process it with that version.",
 	}
-	require.NotContains(t, v.Meaning(), "no answer")
+	require.NotContains(t, v.Meaning(), "the store could not be read")
 
 	for _, o := range deadletter.Offers(messageOf(noon, nil), v, deadletter.Settings{}, deadletter.Choice{}, noon) {
 		require.Contains(t, o.Refused, "Process it with that version.")

@@ -71,7 +71,7 @@ func TestSend_OversizedMessageIsNotAClientError(t *testing.T) {
 		"send")
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, `larger than "orders" allows`)
-	require.NotContains(t, stderr, "client library")
+	require.NotContains(t, stderr, "the SDK failed")
 }
 
 func TestRun_UsageErrorExitCode(t *testing.T) {

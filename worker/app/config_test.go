@@ -133,9 +133,9 @@ func TestConfig_RejectsInvalidCombinations(t *testing.T) {
 			"lock duration too short", "WORKER_LOCK_DURATION: 1s is outside the range 5s to 5m0s",
 			[]string{"WORKER_LOCK_DURATION=1s"},
 		},
-		{"database with a slash", `COSMOS_DATABASE: database "a/b" holds a character`, []string{"COSMOS_DATABASE=a/b"}},
+		{"database with a slash", `COSMOS_DATABASE: database "a/b" must not contain`, []string{"COSMOS_DATABASE=a/b"}},
 		{
-			"container with a slash", `COSMOS_CONTAINER: container "a/b" holds a character`,
+			"container with a slash", `COSMOS_CONTAINER: container "a/b" must not contain`,
 			[]string{"COSMOS_CONTAINER=a/b"},
 		},
 		{"invalid pointer escape", "WORKER_HASH_IGNORE:", []string{"WORKER_HASH_IGNORE=/a~2"}},
@@ -144,11 +144,11 @@ func TestConfig_RejectsInvalidCombinations(t *testing.T) {
 			[]string{"WORKER_INBOX_RECORD=true", "WORKER_INBOX_RECORD_TTL=60.5s"},
 		},
 		{
-			"endpoint with a path", "COSMOS_ENDPOINT: endpoint must be scheme, host and port alone",
+			"endpoint with a path", "COSMOS_ENDPOINT: endpoint must have only a scheme, host and port",
 			[]string{"COSMOS_ENDPOINT=https://shop.documents.azure.com/orders"},
 		},
 		{
-			"retry base above maximum", "WORKER_RETRY_BASE: retry waits are 20s to 15s",
+			"retry base above maximum", "WORKER_RETRY_BASE: retry backoff is 20s to 15s",
 			[]string{"WORKER_RETRY_BASE=20s"},
 		},
 		{"retry hold too long", "WORKER_RETRY_HOLD: retry hold is 48h0m0s", []string{"WORKER_RETRY_HOLD=48h"}},
@@ -161,7 +161,7 @@ func TestConfig_RejectsInvalidCombinations(t *testing.T) {
 			[]string{"WORKER_BREAKER_PROBE_BASE=1m"},
 		},
 		{
-			"watchdog threshold too short", "WORKER_WATCHDOG_NOT_RECEIVING: watchdog not receiving is 1s",
+			"watchdog threshold too short", "WORKER_WATCHDOG_NOT_RECEIVING: watchdog not-receiving limit is 1s",
 			[]string{"WORKER_WATCHDOG_NOT_RECEIVING=1s"},
 		},
 		{

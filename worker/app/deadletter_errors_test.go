@@ -57,13 +57,13 @@ func TestDeadletter_RejectsOverbroadValues(t *testing.T) {
 		args           []string
 	}{
 		{
-			"empty MessageId in plan", `"--message-id" flag: it is empty`,
+			"empty MessageId in plan", `"--message-id" flag: the value is empty`,
 			[]string{"plan", "--action", "discard", "--accept-warning", "--message-id", ""},
 		},
-		{"empty reason", `"--reason" flag: it is empty`, []string{"export", "--reason", ""}},
-		{"empty verdict", `"--verdict" flag: it is empty`, []string{"list", "--verdict", ""}},
-		{"empty time", `"--older-than" flag: it is empty`, []string{"list", "--older-than", ""}},
-		{"empty MessageId in log", `"--message-id" flag: it is empty`, []string{"log", "--message-id", ""}},
+		{"empty reason", `"--reason" flag: the value is empty`, []string{"export", "--reason", ""}},
+		{"empty verdict", `"--verdict" flag: the value is empty`, []string{"list", "--verdict", ""}},
+		{"empty time", `"--older-than" flag: the value is empty`, []string{"list", "--older-than", ""}},
+		{"empty MessageId in log", `"--message-id" flag: the value is empty`, []string{"log", "--message-id", ""}},
 		{"time in the future", "is in the future. Use a positive", []string{"list", "--older-than=-5h"}},
 		{"negative since", "is in the future", []string{"log", "--since=-5h"}},
 		{"negative max", `"--max" flag: "-3" is not an integer from 0`, []string{"plan", "--max", "-3"}},

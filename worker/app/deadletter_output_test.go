@@ -49,7 +49,7 @@ func TestDeadletterList_MatchesExactReason(t *testing.T) {
 
 	code, _, stderr := d.run("list", "--reason", "")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, stderr, `"--reason" flag: it is empty`)
+	require.Contains(t, stderr, `"--reason" flag: the value is empty`)
 }
 
 func TestDeadletterDiff_FailsIfIncomparable(t *testing.T) {

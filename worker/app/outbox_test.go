@@ -62,7 +62,7 @@ func TestOutboxDiscard_GivesUpOversizedMessage(t *testing.T) {
 	env.Send("o/1", `{"customer":"c|7","note":"`+strings.Repeat("x", 100_000)+`"}`)
 	forwardAll(env)
 
-	require.Regexp(t, `o~2F1 .* 1 +stock .*larger`, env.Run(forwarder, "outbox", "list"))
+	require.Regexp(t, `o~2F1 .* 1 +stock .*exceeds`, env.Run(forwarder, "outbox", "list"))
 	require.Contains(t, env.Run(forwarder, "outbox", "discard", "o/1", "--partition-value", "c|7"), "would discard 1")
 
 	discard := []string{"outbox", "discard", "o~2F1", "--execute", "--reason", "ticket 4711"}

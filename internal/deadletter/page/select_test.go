@@ -143,7 +143,7 @@ func TestPlan_MatchesCommand(t *testing.T) {
 		require.Equal(t, want.Steps, got.Steps, name)
 	}
 
-	for name, form := range map[string]url.Values{"none": {}, "no number": {"sequence": {"x"}}} {
+	for name, form := range map[string]url.Values{"none": {}, "invalid number": {"sequence": {"x"}}} {
 		form.Set("token", token)
 		form.Set("scope", "ticked")
 		status, body := v.do(http.MethodPost, "/plans", form, nil)

@@ -46,6 +46,8 @@ func check(s *scenario, o observation) []violation {
 	for _, e := range o.events {
 		switch {
 		case !e.Effect:
+		case len(inboxRecords(e)) > 1:
+			c.replayGroup(e)
 		case len(e.Writes) > 0:
 			c.replayCommit(e)
 		case e.Entity == queue && e.Sequence > 0:

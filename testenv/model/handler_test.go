@@ -75,14 +75,14 @@ func (h generated) Handle(ctx context.Context, m worker.Message) (worker.Effects
 		}
 	}
 
-	read, etags, err := readAll(ctx, m, route.reads)
+	read, etags, err := r.readAll(ctx, m, route.reads)
 	if err != nil {
 		return worker.Effects{}, err
 	}
 
 	a, value := route.decide(read, body.Amount)
 	r.log(opRun, m, fmt.Sprintf("read %v: %s %d", read, a.verb, value))
-	think()
+	r.think()
 
 	switch a.verb {
 	case reject:
@@ -104,7 +104,14 @@ func (h generated) Handle(ctx context.Context, m worker.Message) (worker.Effects
 }
 
 // think lets other messages and incidents interleave with a handler.
-func think() { time.Sleep(rand.N(20 * time.Millisecond)) }
+func (r *replica) think() {
+	limit := 20 * time.Millisecond
+	if r.world.focus == groupCommits { // only fast handlers form large groups
+		limit = 4 * time.Millisecond
+	}
+
+	time.Sleep(rand.N(limit))
+}
 
 func (r *replica) fail(f failure) error {
 	err := errors.New("generated failure")
@@ -138,13 +145,13 @@ func (r *replica) call(m worker.Message, step string) {
 
 	r.log(op, m, fmt.Sprintf("claim %d: %s", m.Claim.Attempt, step))
 	r.world.afterCall(r)
-	think()
+	r.think()
 }
 
-func readAll(ctx context.Context, m worker.Message, ids []string) (documents, map[string]string, error) {
+func (r *replica) readAll(ctx context.Context, m worker.Message, ids []string) (documents, map[string]string, error) {
 	read, etags := documents{}, map[string]string{}
 	for _, id := range ids {
-		think()
+		r.think()
 
 		state, err := m.Read(ctx, id)
 		if errors.Is(err, worker.ErrNotFound) {

@@ -91,6 +91,7 @@ func (r *replica) config() worker.Config {
 		Concurrency:      f.concurrency,
 		Sessions:         f.sessions,
 		LookFirst:        f.lookFirst,
+		GroupCommit:      f.groupCommit,
 		LockDuration:     lockDuration,
 		MaxDeliveryCount: f.maxDeliveries(),
 		Retry:            worker.RetryConfig{Attempts: 2, Spread: retrySpread, Defer: f.deferral},

@@ -30,6 +30,7 @@ type features struct {
 	lagMillis                         int
 
 	sessions, outbox, lookFirst, deferral, claims, intervene bool
+	groupCommit                                              bool
 	layout                                                   keyLayout
 	defaultTTL, uniqueKey, viewExists                        bool
 	storeFaults, brokerFaults, restarts                      bool
@@ -138,6 +139,7 @@ func generate(seed uint64) *scenario {
 	s.messages = d.traffic(s)
 	s.incidents = d.incidents(s)
 	d.applyFocus(s)
+	d.applyGroupCommit(s)
 
 	return s
 }

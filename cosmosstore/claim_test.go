@@ -286,15 +286,14 @@ func TestClaim_LostResponses(t *testing.T) {
 						c := commit("x-1", `{}`, lines(2)...)
 						for _, step := range []string{"claim", "renewal", "commit"} {
 							if step == lost {
-								for _, op := range []string{history.CreateDocument, history.ExecuteBatch} {
-									for _, key := range []string{claimRecord, "x-1"} {
-										rule := fault.On(op).Key(key)
-										if after {
-											e.faults.Add(rule.After(a))
-										} else {
-											e.faults.Add(rule.Before(a))
-										}
-									}
+								rule := fault.On(history.ExecuteBatch)
+								if step == "claim" {
+									rule = fault.On(history.CreateDocument)
+								}
+								if after {
+									e.faults.Add(rule.After(a))
+								} else {
+									e.faults.Add(rule.Before(a))
 								}
 							}
 

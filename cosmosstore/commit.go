@@ -202,6 +202,9 @@ func (k *committer) handleFailure(ctx context.Context) (*worker.Outcome, error) 
 	if w.class == unexpected || k.stats.unconfirmedWrites > 0 && blamesMessage {
 		// The response is inconclusive or an earlier one was lost, so the commit may exist.
 		r, err := k.lookup().record(ctx, k.plan.recordIDs())
+		if w.class == unexpected && isUnconfirmed(err) {
+			return nil, nil
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -25,13 +25,14 @@ func (k *committer) handleConflict(ctx context.Context) (*worker.Outcome, error)
 	}
 
 	r, err := k.lookup().record(ctx, ids)
-	if err != nil {
+	unconfirmed := isUnconfirmed(err)
+	if err != nil && !unconfirmed {
 		return nil, err
 	}
 	if o, err := k.resolveRecord(ctx, r); o != nil || err != nil || k.planIsNew() {
 		return o, err
 	}
-	if i >= k.plan.records {
+	if i >= k.plan.records && !unconfirmed {
 		// A unique key can reject a document whose id is free, so confirm that the part exists.
 		found, err := k.lookup().get(ctx, k.failedOperation().ID)
 		if err != nil {

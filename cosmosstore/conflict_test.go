@@ -333,7 +333,7 @@ func TestParts_MissingRequires404(t *testing.T) {
 		"204, primary fails":            {fault.Reply(204, 0), 1, badRequest, nil, isUnread},
 		"false 404":                     {fault.Reply(404, 0), 1, fault.Action{}, nil, nil},
 		"confirmed 404":                 {fault.Reply(404, 0), 1, absent, []string{"line-1"}, nil},
-		"404, primary fails":            {fault.Reply(404, 0), 2, badRequest, []string{"line-1"}, nil},
+		"404, primary fails":            {fault.Reply(404, 0), 1, badRequest, nil, isUnread},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {

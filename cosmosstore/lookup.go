@@ -5,20 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
-	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/internal/partitionkey"
 	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/identity"
-	"github.com/orderworker/orderworker/worker/reason"
 )
-
-// rereadDelay is the delay before rereading a document whose absence the primary did not confirm.
-const rereadDelay = 50 * time.Millisecond
 
 // lookup reads the documents of one message.
 type lookup struct {
@@ -113,94 +107,21 @@ func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
 	return *r, nil
 }
 
-// current reads the latest version of a document from the primary. The document is nil if absent.
-func (l lookup) current(ctx context.Context, id string) (readResult, error) {
-	primary := l
-	primary.token = ""
-
-	found := primary.readBatch(ctx, []string{id})[0]
-	switch found.class {
-	case done:
-		return found, nil
-	case absent:
-		return readResult{}, nil
-	case misconfigured, rejected: // a role that permits no batches can still read replicas
-		return l.get(ctx, id)
-	}
-
-	return readResult{}, l.store.failed(ctx, l.conn, found.result)
-}
-
-// get reads a document from a replica, and confirms its absence at the primary. The document is nil
-// if absent.
-func (l lookup) get(ctx context.Context, id string) (readResult, error) {
-	found := l.read(ctx, id)
-	if found.class == rejected && found.response.status == http.StatusBadRequest && l.token != "" {
-		l.token = "" // the gateway may not understand the token
-		found = l.read(ctx, id)
-	}
-
-	switch found.class {
-	case done:
-		return found, nil
-	case absent, lagging, unexpected, rejected:
-		return l.atPrimary(ctx, id, found)
-	}
-
-	return readResult{}, l.store.failed(ctx, l.conn, found.result)
-}
-
-// atPrimary follows the unsuccessful replica read g. If the role permits no batches, two replica
-// reads establish absence.
-func (l lookup) atPrimary(ctx context.Context, id string, found readResult) (readResult, error) {
-	primary := l
-	primary.token = ""
-	p := primary.readBatch(ctx, []string{id})[0]
-	switch {
-	case p.class == done:
-		return p, nil
-	case p.class == absent:
-		return readResult{}, nil
-	case p.class == unavailable, found.class == unexpected && p.class == misconfigured:
-		return readResult{}, l.store.failed(ctx, l.conn, p.result)
-	case found.class == lagging:
-		return readResult{}, l.store.failed(ctx, l.conn, found.result)
-	case found.class == absent:
-		if !backoff.Sleep(ctx, rereadDelay) {
-			return readResult{}, timeoutError(ctx, opRead, "request timed out")
-		}
-		if found = l.read(ctx, id); found.class == done || found.class == absent {
-			return found, nil
-		}
-		return readResult{}, l.store.failed(ctx, l.conn, found.result)
-	}
-
-	l.store.logUnexpected(ctx, found.result, l.documentID)
-	if err := l.store.probe(ctx, l.conn); err != nil {
-		return readResult{}, err
-	}
-
-	return readResult{}, uncertain(reason.ConflictUnread, &resultError{result: found.result},
-		"Document %q cannot be read (%v), although others can. Inspect it in Data Explorer, and reprocess this "+
-			"message.",
-		l.documentID, found.response)
-}
-
 // record returns the inbox record in the first readable document of ids, or nil if none exists.
 func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error) {
 	var readErr error
 	for _, id := range ids {
 		found, err := l.get(ctx, id)
-		if l.token == "" &&
-			stringOf(found.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
+		if stringOf(found.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
 			found, err = l.current(ctx, id)
 		}
 
 		switch {
-		case isUncertain(err): // another document may carry the record
+		case isUncertain(err), isUnconfirmed(err): // another document may carry the record
 			readErr = err
 		case err != nil:
 			return nil, err
+		case readErr != nil && found.attempt() == "": // an ordinary document cannot stand in for it
 		case found.document != nil:
 			l.store.pendingProbe.Store(nil)
 			l.token = found.response.sessionToken
@@ -270,6 +191,9 @@ func (l lookup) addMissing(ctx context.Context, r *worker.Record, ttls map[strin
 
 	for i, id := range ids {
 		found, err := l.get(ctx, id)
+		if found.document != nil && !found.writtenBy(r.Attempt) { // a replica may hold an older part
+			found, err = l.current(ctx, id)
+		}
 		if err != nil {
 			return err
 		}

@@ -2,12 +2,14 @@ package cosmosstore_test
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/cosmosstore"
+	"github.com/orderworker/orderworker/testenv/cosmosdb"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
@@ -101,6 +103,11 @@ func TestFind_ReplicaLag(t *testing.T) {
 				e.faults.Clear()
 				e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(fault.Reply(403, 0)))
 				_, err = e.store.Find(e.ctx(), "", "3")
+				requireAs[*worker.MisconfiguredError](e.t, err)
+
+				require.NoError(e.t, e.store.Close())
+				e.open()
+				_, err = e.store.Find(e.ctx(), "", "3")
 				require.ErrorIs(e.t, err, worker.ErrNotFound, "a role without batches falls back to replicas")
 			})
 		})
@@ -121,6 +128,40 @@ func TestFind_Unconfirmed404IsUnavailable(t *testing.T) {
 				requireAs[*worker.UnavailableError](e.t, err)
 			})
 		})
+	}
+}
+
+func TestPrimary_FailureIsNeverAbsence(t *testing.T) {
+	failures := maps.Clone(badReads)
+	for _, status := range []int{400, 401, 403, 449} {
+		failures[fmt.Sprint(status)] = fault.Reply(status, 0)
+	}
+
+	for name, failure := range failures {
+		for _, allKeys := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, allKeys %t", name, allKeys), func(t *testing.T) {
+				inBubble(t, setup{}, func(e *env) {
+					e.account.SetLag(cosmosdb.Lag{Frozen: true})
+					e.commit(commit("1", `{}`))
+
+					rule := fault.On(history.ExecuteBatch).Key("1")
+					if allKeys {
+						_, err := e.store.Find(e.ctx(), "", "1")
+						require.NoError(e.t, err)
+						rule = fault.On(history.ExecuteBatch)
+					}
+					e.faults.Add(rule.Always().Before(failure))
+
+					_, findErr := e.store.Find(e.ctx(), "", "1")
+					_, readErr := e.store.Read(e.ctx(), "1", "1")
+					for _, err := range []error{findErr, readErr} {
+						require.Error(e.t, err)
+						require.NotErrorIs(e.t, err, worker.ErrNotFound)
+					}
+					time.Sleep(time.Minute) // lets background account reads end
+				})
+			})
+		}
 	}
 }
 

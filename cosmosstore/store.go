@@ -31,6 +31,9 @@ type Store struct {
 	// succeed with a read-only key, through a GET-only proxy and during a regional failover.
 	pendingProbe atomic.Pointer[operation]
 
+	// primaryReadable is true once a read from the primary has succeeded.
+	primaryReadable atomic.Bool
+
 	mu sync.Mutex
 	// guarded by mu
 	current *connection

@@ -12,7 +12,7 @@ import (
 // message.
 const batchFormat = 0x80013700
 
-// unpack takes a transfer apart into the messages it carries.
+// unpack splits a transfer into its messages.
 func (b *Broker) unpack(format uint32, payload []byte) ([]*message, *amqp.Error) {
 	encoded := [][]byte{payload}
 	switch format {
@@ -48,8 +48,8 @@ func (b *Broker) unpack(format uint32, payload []byte) ([]*message, *amqp.Error)
 	return ms, b.checkProperties(ms)
 }
 
-// accept stores messages, all or none, and returns their sequence numbers. A message that duplicate
-// detection knows is dropped without an error; its number is one that no message has.
+// accept stores messages atomically and returns their sequence numbers. A detected duplicate is
+// dropped without an error, but still consumes a sequence number.
 func (e *entity) accept(ms []*message) ([]int64, *amqp.Error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -73,7 +73,7 @@ func (e *entity) accept(ms []*message) ([]int64, *amqp.Error) {
 	return seqs, nil
 }
 
-// admitLocked says why the messages cannot be stored.
+// admitLocked returns an error if the entity cannot store the messages.
 func (e *entity) admitLocked(ms []*message) *amqp.Error {
 	if e.closed || !e.maySendLocked() {
 		return e.disabledError()
@@ -82,7 +82,7 @@ func (e *entity) admitLocked(ms []*message) *amqp.Error {
 	var total int64
 	for _, m := range ms {
 		total += m.size
-		if err := e.sessionLocked(m); err != nil {
+		if err := e.assignSessionLocked(m); err != nil {
 			return err
 		}
 		if n := len(m.properties) + len(m.application); n > maxPropertiesSize {
@@ -92,7 +92,7 @@ func (e *entity) admitLocked(ms []*message) *amqp.Error {
 		}
 	}
 
-	if used := e.usedLocked(); used+total > e.cfg.MaxSize {
+	if used := e.usedBytesLocked(); used+total > e.cfg.MaxSize {
 		return amqp.Errorf(amqp.ResourceLimitExceeded,
 			"The maximum entity size has been reached or exceeded for %s: '%s'. Size of entity in bytes:%d, "+
 				"Max entity size in bytes:%d. QuotaExceeded",
@@ -102,12 +102,11 @@ func (e *entity) admitLocked(ms []*message) *amqp.Error {
 	return nil
 }
 
-// maxSessionID bounds a session id, in characters.
+// maxSessionID is the maximum length of a session ID, in characters.
 const maxSessionID = 128
 
-// sessionLocked reads the session of a message where one is required, and says why the message
-// cannot be taken.
-func (e *entity) sessionLocked(m *message) *amqp.Error {
+// assignSessionLocked validates and sets m's session ID if the entity requires sessions.
+func (e *entity) assignSessionLocked(m *message) *amqp.Error {
 	if !e.cfg.RequiresSession {
 		return nil
 	}
@@ -127,9 +126,9 @@ func (e *entity) sessionLocked(m *message) *amqp.Error {
 	return nil
 }
 
-// usedLocked is what counts against the size of an entity: of a topic with all that its
-// subscriptions hold.
-func (e *entity) usedLocked() int64 {
+// usedBytesLocked returns the bytes that count against the entity's quota. For a topic, this
+// includes its subscriptions.
+func (e *entity) usedBytesLocked() int64 {
 	used := e.bytes
 	for _, s := range e.subscriptions {
 		used += s.bytes
@@ -143,7 +142,7 @@ func (e *entity) disabledError() *amqp.Error {
 
 func (e *entity) enqueueLocked(m *message, now time.Time) {
 	if e.cfg.RequiresDuplicateDetection && m.id != "" && e.duplicates.repeated(m.id, now) {
-		e.sequence++ // the service counts on
+		e.sequence++ // Azure also assigns a number to duplicates
 		m.seq = e.sequence
 		e.main.recordLocked(effect(history.DropDuplicate), m)
 		return
@@ -157,33 +156,32 @@ func (e *entity) enqueueLocked(m *message, now time.Time) {
 	e.numberLocked(m, now)
 	e.main.addLocked(m)
 	e.main.recordLocked(effect(history.Schedule), m)
-	e.main.settleDownLocked(m, now)
+	e.main.requeueLocked(m, now)
 }
 
-// arriveLocked lets a message arrive under a new sequence number: in the log, or in those of a
-// topic's subscriptions.
+// arriveLocked assigns m a new sequence number and stores it, or publishes it if e is a topic.
 func (e *entity) arriveLocked(m *message, now time.Time) {
-	m.limitLife(now, e.cfg.DefaultMessageTimeToLive)
+	m.applyTTL(now, e.cfg.DefaultMessageTimeToLive)
 	e.numberLocked(m, now)
 	if e.kind == kindTopic {
 		e.publishLocked(m, now)
 		return
 	}
 
-	refused := e.sessionLocked(m)
+	sessionErr := e.assignSessionLocked(m)
 	e.main.addLocked(m)
 	e.main.recordLocked(effect(history.Send), m)
-	if refused != nil { // a copy of a message that a topic took
-		e.buryLocked(m, "Session ID is null.",
+	if sessionErr != nil { // the topic accepted the message, but this subscription requires a session ID
+		e.deadLetterLocked(m, "Session ID is null.",
 			"Session enabled entity doesn't allow a message whose session identifier is null.",
 			now)
 		return
 	}
 
-	e.main.settleDownLocked(m, now)
+	e.main.requeueLocked(m, now)
 }
 
-// cancel removes scheduled messages, all or none.
+// cancel removes scheduled messages atomically.
 func (e *entity) cancel(seqs []int64) *amqp.Error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

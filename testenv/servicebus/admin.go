@@ -14,22 +14,21 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// maxAdminBody bounds the body of a request, in bytes.
+// maxAdminBody is the maximum size of a request body, in bytes.
 const maxAdminBody = 1 << 20
 
-// An adminRequest is a request to the administration API: what it is about, by names in the case of
-// the request.
+// An adminRequest is a parsed administration API request. Names keep their original case.
 type adminRequest struct {
 	kind               adminKind
 	parent, name, rule string // parent is the topic of a subscription and of its rules
 	list               bool
 	skip, top          int
-	address            string // of the request, without its query
+	address            string // request URL without the query
 	update             bool
 	description        description
 }
 
-// adminKind is the kind of resource that a request is about, by its name in errors.
+// adminKind is a resource type, spelled as in error messages.
 type adminKind string
 
 const (
@@ -38,10 +37,10 @@ const (
 	adminTopic        adminKind = "Topic"
 	adminSubscription adminKind = "Subscription"
 	adminRule         adminKind = "Rule"
-	adminEntity       adminKind = "Entity" // a queue or a topic: the path does not tell
+	adminEntity       adminKind = "Entity" // a queue or a topic; the path is ambiguous
 )
 
-// An adminReply answers a request. after is called when the namespace is no longer locked.
+// An adminReply is an administration API response. after runs once the namespace is unlocked.
 type adminReply struct {
 	status int
 	body   string // XML
@@ -52,17 +51,15 @@ func adminError(status int, format string, args ...any) adminReply {
 	return adminReply{
 		status: status,
 		body: fmt.Sprintf("<Error><Code>%d</Code><Detail>%s</Detail></Error>",
-			status, escaped(fmt.Sprintf(format, args...))),
+			status, escapeXML(fmt.Sprintf(format, args...))),
 	}
 }
 
-// isAdmin reports whether a request is one to the administration API: its clients say which version
-// they speak.
+// isAdmin reports whether r targets the administration API, whose clients always send api-version.
 func isAdmin(r *http.Request) bool { return r.URL.Query().Has("api-version") }
 
-// administer carries out a request as the administration clients of Azure make it: ATOM entries
-// over HTTP.
-func (b *Broker) administer(w http.ResponseWriter, r *http.Request) {
+// serveAdmin serves Azure's administration API: Atom entries over HTTP.
+func (b *Broker) serveAdmin(w http.ResponseWriter, r *http.Request) {
 	a, err := readAdminRequest(r)
 	var reply adminReply
 	switch {
@@ -71,7 +68,7 @@ func (b *Broker) administer(w http.ResponseWriter, r *http.Request) {
 	case b.isClosed():
 		reply = adminError(http.StatusServiceUnavailable, "the broker is closed")
 	default:
-		reply = b.administerAs(a, r)
+		reply = b.executeAdmin(a, r)
 	}
 
 	b.opts.History.Add(
@@ -91,8 +88,8 @@ func (b *Broker) administer(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// administerAs checks the rights of a request and carries it out.
-func (b *Broker) administerAs(a adminRequest, r *http.Request) adminReply {
+// executeAdmin authorizes and executes a request.
+func (b *Broker) executeAdmin(a adminRequest, r *http.Request) adminReply {
 	rights, problem := b.adminRights(r)
 	if problem != "" {
 		return adminError(http.StatusUnauthorized, "%s", problem)
@@ -102,7 +99,7 @@ func (b *Broker) administerAs(a adminRequest, r *http.Request) adminReply {
 		http.MethodGet: b.adminGetLocked, http.MethodPut: b.adminPutLocked, http.MethodDelete: b.adminDeleteLocked,
 	}[r.Method]
 	if do == nil {
-		return adminError(http.StatusMethodNotAllowed, "the method %s is not known here", r.Method)
+		return adminError(http.StatusMethodNotAllowed, "method %s is not supported", r.Method)
 	}
 
 	b.namespace.mu.Lock()
@@ -122,7 +119,7 @@ func (b *Broker) administerAs(a adminRequest, r *http.Request) adminReply {
 	return reply
 }
 
-// adminRights returns what the token of a request allows.
+// adminRights returns the rights granted by the request's token, or why the token is invalid.
 func (b *Broker) adminRights(r *http.Request) (Rights, string) {
 	token := r.Header.Get("Authorization")
 	if jwt, ok := strings.CutPrefix(token, "Bearer "); ok && jwt != "" {
@@ -135,7 +132,7 @@ func (b *Broker) adminRights(r *http.Request) (Rights, string) {
 	return rights, problem
 }
 
-// unauthorized is the refusal of a request without the right, in the words of the service.
+// unauthorized returns Azure's response to a request that lacks the Manage right.
 func (a adminRequest) unauthorized(method string) adminReply {
 	if a.kind == adminSubscription || a.kind == adminRule {
 		operation := map[string]string{http.MethodGet: "Get", http.MethodPut: "CreateOrUpdate", http.MethodDelete: "Delete"}[method] + string(
@@ -155,7 +152,7 @@ func (a adminRequest) unauthorized(method string) adminReply {
 		action)
 }
 
-// readAdminRequest tells what a request is about.
+// readAdminRequest parses the path, query and body of r.
 func readAdminRequest(r *http.Request) (adminRequest, error) {
 	a := adminRequest{top: 100, update: r.Header.Get("If-Match") != "", address: "http://" + r.Host + r.URL.Path}
 	a.readPath(strings.Trim(r.URL.Path, "/"))
@@ -163,7 +160,7 @@ func readAdminRequest(r *http.Request) (adminRequest, error) {
 		if s := r.URL.Query().Get(name); s != "" {
 			n, err := strconv.Atoi(s)
 			if err != nil || n < 0 {
-				return a, fmt.Errorf("%s=%q is not a whole number", name, s)
+				return a, fmt.Errorf("%s=%q is not a non-negative integer", name, s)
 			}
 			*dst = n
 		}
@@ -179,7 +176,7 @@ func readAdminRequest(r *http.Request) (adminRequest, error) {
 		} `xml:"content"`
 	}
 	if err := xml.NewDecoder(http.MaxBytesReader(nil, r.Body, maxAdminBody)).Decode(&e); err != nil {
-		return a, fmt.Errorf("the entry cannot be read: %w", err)
+		return a, fmt.Errorf("invalid Atom entry: %w", err)
 	}
 
 	a.description = e.Content.Description
@@ -187,14 +184,13 @@ func readAdminRequest(r *http.Request) (adminRequest, error) {
 		a.kind = map[string]adminKind{"QueueDescription": adminQueue, "TopicDescription": adminTopic}[a.description.XMLName.Local]
 	}
 	if a.list || a.kind == adminNamespace || a.description.XMLName.Local != string(a.kind)+"Description" {
-		return a, fmt.Errorf("a %q cannot be put here", a.description.XMLName.Local)
+		return a, fmt.Errorf("%q is not valid in a PUT to this path", a.description.XMLName.Local)
 	}
 
 	return a, nil
 }
 
-// readPath takes a path apart: an entity, a topic's Subscriptions, one of these, its Rules, one of
-// these, or a list of $Resources.
+// readPath parses the path of an entity, subscription or rule, or of a collection of them.
 func (a *adminRequest) readPath(path string) {
 	parts := strings.Split(path, "/")
 	is := func(i int, word string) bool { return i >= 0 && i < len(parts) && strings.EqualFold(parts[i], word) }
@@ -230,10 +226,10 @@ func (a *adminRequest) readPath(path string) {
 	}
 }
 
-// path is the path of the entity that a request is about; of a rule, that of its subscription.
+// path returns the path of the target entity. For a rule, that is its subscription.
 func (a adminRequest) path() string {
 	if a.kind == adminSubscription || a.kind == adminRule {
-		return lower(a.parent + subscriptionsInfix + a.name)
+		return normalizePath(a.parent + subscriptionsInfix + a.name)
 	}
-	return lower(a.name)
+	return normalizePath(a.name)
 }

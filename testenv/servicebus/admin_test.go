@@ -19,7 +19,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// direct hands requests to a handler, so that no socket is needed.
+// direct is a transport that calls a handler without a socket.
 type direct struct{ h http.Handler }
 
 func (d direct) Do(r *http.Request) (*http.Response, error) {
@@ -43,7 +43,7 @@ func (w *env) adminWith(connection string) *admin.Client {
 	return c
 }
 
-func TestQueueIsAdministered(t *testing.T) {
+func TestAdmin_QueueLifecycle(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c, ctx := w.admin(), context.Background()
 		created, err := c.CreateQueue(ctx, "made", &admin.CreateQueueOptions{Properties: &admin.QueueProperties{
@@ -80,7 +80,7 @@ func TestQueueIsAdministered(t *testing.T) {
 		_, err = c.UpdateQueue(ctx, "made", changed, nil)
 		require.NoError(t, err)
 		_, err = r.ReceiveMessages(within(t, time.Minute), 1, nil)
-		if err == nil { // the update detached the link, and the client says nothing
+		if err == nil { // the SDK does not report the detach that the update caused
 			_, err = r.ReceiveMessages(within(t, time.Minute), 1, nil)
 		}
 
@@ -103,7 +103,7 @@ func TestQueueIsAdministered(t *testing.T) {
 	})
 }
 
-func TestTopicsSubscriptionsAndRulesAreAdministered(t *testing.T) {
+func TestAdmin_TopicLifecycle(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c, ctx := w.admin(), context.Background()
 		_, err := c.CreateTopic(ctx, "events", nil)
@@ -121,11 +121,11 @@ func TestTopicsSubscriptionsAndRulesAreAdministered(t *testing.T) {
 			Name: to.Ptr("second"), Filter: &admin.CorrelationFilter{Subject: to.Ptr("a & b"), ApplicationProperties: map[string]any{"color": "blue"}},
 			Action: &admin.SQLAction{Expression: "SET seen = @seen", Parameters: map[string]any{"@seen": true}},
 		}
-		made, err := c.CreateRule(ctx, "events", "billing", rule)
+		created, err := c.CreateRule(ctx, "events", "billing", rule)
 		require.NoError(t, err)
-		require.Equal(t, admin.RuleProperties{Name: "second", Filter: rule.Filter, Action: rule.Action}, made.RuleProperties)
+		require.Equal(t, admin.RuleProperties{Name: "second", Filter: rule.Filter, Action: rule.Action}, created.RuleProperties)
 
-		large, both := message("m1", "{}"), of("s", "m2")
+		large, both := message("m1", "{}"), sessionMessage("s", "m2")
 		large.ApplicationProperties = map[string]any{"amount": int32(101)}
 		both.Subject, both.ApplicationProperties = text("a & b"), map[string]any{"amount": int32(200), "color": "blue"}
 		w.publish(large, both, message("m3", "{}"))
@@ -173,11 +173,11 @@ func TestTopicsSubscriptionsAndRulesAreAdministered(t *testing.T) {
 		_, err = c.DeleteTopic(ctx, "events", nil)
 		require.NoError(t, err)
 		_, err = w.Counts(billing)
-		require.Error(t, err, "the subscriptions go with it")
+		require.Error(t, err, "deleting a topic deletes its subscriptions")
 	})
 }
 
-func TestWhatTheAdministrationRefuses(t *testing.T) {
+func TestAdmin_RejectsInvalidRequests(t *testing.T) {
 	type try func(ctx context.Context, c *admin.Client) error
 	create := func(p admin.QueueProperties) try {
 		return func(ctx context.Context, c *admin.Client) error {
@@ -194,17 +194,17 @@ func TestWhatTheAdministrationRefuses(t *testing.T) {
 			_, err := c.CreateQueue(ctx, "Orders", nil)
 			return err
 		}, want: "409"},
-		"a change of what does not exist": {do: func(ctx context.Context, c *admin.Client) error {
+		"update of a missing queue": {do: func(ctx context.Context, c *admin.Client) error {
 			_, err := c.UpdateQueue(ctx, "nowhere", admin.QueueProperties{}, nil)
 			return err
 		}, want: "404 Not Found"},
-		"a subscription of no topic": {do: func(ctx context.Context, c *admin.Client) error {
+		"subscription on a queue": {do: func(ctx context.Context, c *admin.Client) error {
 			_, err := c.CreateSubscription(ctx, "orders", "s", nil)
 			return err
 		}, want: "404"},
-		"a lock that is too long": {do: create(admin.QueueProperties{LockDuration: to.Ptr("PT10M")}), want: "LockDuration 10m0s must be at most 5m0s"},
-		"a duration that is none": {do: create(admin.QueueProperties{LockDuration: to.Ptr("ten")}), want: "is not an ISO 8601 duration"},
-		"forwarding to nowhere":   {do: create(admin.QueueProperties{ForwardTo: to.Ptr("sb://x/nowhere")}), want: "ForwardTo: there is no queue or topic"},
+		"a lock that is too long":   {do: create(admin.QueueProperties{LockDuration: to.Ptr("PT10M")}), want: "LockDuration 10m0s must be at most 5m0s"},
+		"invalid duration":          {do: create(admin.QueueProperties{LockDuration: to.Ptr("ten")}), want: "is not an ISO 8601 duration"},
+		"missing forwarding target": {do: create(admin.QueueProperties{ForwardTo: to.Ptr("sb://x/nowhere")}), want: "ForwardTo: there is no queue or topic"},
 		"a change to partitions": {do: func(ctx context.Context, c *admin.Client) error {
 			_, err := c.UpdateQueue(ctx, "orders", admin.QueueProperties{EnablePartitioning: to.Ptr(true)}, nil)
 			return err
@@ -223,13 +223,13 @@ func TestWhatTheAdministrationRefuses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 				require.ErrorContains(t, tt.do(context.Background(), w.admin()), tt.want)
-				require.Empty(t, w.Refusals(), "the service refuses it as well")
+				require.Empty(t, w.Refusals(), "Azure also rejects this")
 			})
 		})
 	}
 }
 
-func TestAdministrationNeedsTheRightToManage(t *testing.T) {
+func TestAdmin_RequiresManageRight(t *testing.T) {
 	o := servicebus.Options{Keys: []servicebus.Key{{Name: "all", Secret: "a"}, {Name: "some", Secret: "b", Rights: servicebus.Listen | servicebus.Send}}}
 	bubble(t, o, func(t *testing.T, w *env) {
 		ctx := context.Background()
@@ -246,7 +246,7 @@ func TestAdministrationNeedsTheRightToManage(t *testing.T) {
 	})
 }
 
-func TestManagementEndpointStillAnswersForPeople(t *testing.T) {
+func TestHandler_RoutesNonAdminRequests(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		for path, want := range map[string]string{"/health": "healthy", "/queues": `"orders"`} {
 			resp, err := direct{w.Handler()}.Do(httptest.NewRequest(http.MethodGet, path, nil))

@@ -12,25 +12,25 @@ import (
 const (
 	atomNamespace    = "http://www.w3.org/2005/Atom"
 	connectNamespace = "http://schemas.microsoft.com/netservices/2010/10/servicebus/connect"
-	// countNamespace is where Python looks for the counts. JavaScript looks for the prefix that
-	// CountDetails declares, and for a prefix of four letters, as the service writes it, at the
-	// types of values.
+	// countNamespace is the XML namespace in which the Python SDK expects counts. The JavaScript
+	// SDK instead matches the prefix that CountDetails declares, and expects Azure's four-character
+	// prefix on value types.
 	countNamespace = "http://schemas.microsoft.com/netservices/2011/06/servicebus"
 	schemaInstance = "http://www.w3.org/2001/XMLSchema-instance"
 	xmlSchema      = "http://www.w3.org/2001/XMLSchema"
 )
 
-// never is how the service writes a time that has not come.
-const never = "0001-01-01T00:00:00"
+// unsetTime is Azure's representation of an unset time.
+const unsetTime = "0001-01-01T00:00:00"
 
-// escaped writes text as XML. Quotes stay, because people read it.
-func escaped(s string) string {
+// escapeXML escapes s as XML text. Quotes are left unescaped for readability.
+func escapeXML(s string) string {
 	var b strings.Builder
-	_ = xml.EscapeText(&b, []byte(s)) // a builder takes everything
+	_ = xml.EscapeText(&b, []byte(s)) // strings.Builder never fails
 	return strings.NewReplacer("&#39;", "'", "&#34;", `"`).Replace(b.String())
 }
 
-func instant(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
 // entry returns an ATOM entry.
 func (b *Broker) entry(path, title, description, content string, updated time.Time) string {
@@ -38,11 +38,11 @@ func (b *Broker) entry(path, title, description, content string, updated time.Ti
 		`<entry xmlns="%s"><id>sb://%s/%s</id><title type="text">%s</title><updated>%s</updated><author><name>%s</name></author>`+
 			`<content type="application/xml"><%s xmlns="%s" xmlns:i="%s">%s</%s></content></entry>`,
 		atomNamespace,
-		escaped(b.opts.Config.Namespace),
-		escaped(path),
-		escaped(title),
-		instant(updated),
-		escaped(b.opts.Config.Namespace),
+		escapeXML(b.opts.Config.Namespace),
+		escapeXML(path),
+		escapeXML(title),
+		formatTime(updated),
+		escapeXML(b.opts.Config.Namespace),
 		description,
 		connectNamespace,
 		schemaInstance,
@@ -51,8 +51,8 @@ func (b *Broker) entry(path, title, description, content string, updated time.Ti
 	)
 }
 
-// feed returns a page of entries, with the address of the next one if there is more: Go counts by
-// itself, JavaScript follows the link, which it reads only beside another one.
+// feed returns a page of entries, with a link to the next page if there is one. The Go SDK computes
+// offsets itself. The JavaScript SDK follows the link, but only if the feed has at least two links.
 func feed[T any](title string, a adminRequest, all []T, entryOf func(T) string) adminReply {
 	var s strings.Builder
 	fmt.Fprintf(
@@ -60,7 +60,7 @@ func feed[T any](title string, a adminRequest, all []T, entryOf func(T) string) 
 		`<feed xmlns="%s"><title type="text">%s</title><updated>%s</updated>`,
 		atomNamespace,
 		title,
-		instant(time.Now()),
+		formatTime(time.Now()),
 	)
 	page := all[min(a.skip, len(all)):]
 	if len(page) > a.top {
@@ -68,8 +68,8 @@ func feed[T any](title string, a adminRequest, all []T, entryOf func(T) string) 
 		fmt.Fprintf(
 			&s,
 			`<link rel="self" href="%s"/><link rel="next" href="%s?$skip=%d&amp;$top=%d"/>`,
-			escaped(a.address),
-			escaped(a.address),
+			escapeXML(a.address),
+			escapeXML(a.address),
 			a.skip+a.top,
 			a.top,
 		)
@@ -83,11 +83,11 @@ func feed[T any](title string, a adminRequest, all []T, entryOf func(T) string) 
 
 // namespaceEntry describes the namespace.
 func (b *Broker) namespaceEntry() string {
-	name, at := escaped(b.opts.Config.Namespace), instant(b.made)
+	name, at := escapeXML(b.opts.Config.Namespace), formatTime(b.created)
 	return b.entry("$namespaceinfo", name, "NamespaceInfo", fmt.Sprintf(
 		"<CreatedTime>%s</CreatedTime><MessagingSKU>Standard</MessagingSKU><ModifiedTime>%s</ModifiedTime><Name>%s</Name><NamespaceType>Messaging</NamespaceType>"+
 			"",
-		at, at, name), b.made)
+		at, at, name), b.created)
 }
 
 // entityEntryLocked describes an entity with its settings and counts.
@@ -110,12 +110,12 @@ func (b *Broker) entityEntryLocked(e *entity) string {
 	return b.entry(e.cfg.Name, title, e.kind.String()+"Description", s.String(), e.updated)
 }
 
-// An xmlSetting is an element of a description; its value is XML. Without a name the value is the
-// whole element.
+// An xmlSetting is one element of a description. value is XML; if name is empty, it is the entire
+// element.
 type xmlSetting struct{ name, value string }
 
-// elementsLocked returns the settings of an entity, in the order of the service. What a client has
-// written is there as it was written.
+// elementsLocked returns the entity's settings in Azure's order. Values set by a client are
+// returned verbatim.
 func (e *entity) elementsLocked() []xmlSetting {
 	q := e.cfg
 	given := func(name, otherwise string) xmlSetting {
@@ -127,9 +127,9 @@ func (e *entity) elementsLocked() []xmlSetting {
 
 	flag := strconv.FormatBool
 	receivable := e.kind != kindTopic
-	accessed := never
+	accessed := unsetTime
 	if !e.accessed.IsZero() {
-		accessed = instant(e.accessed)
+		accessed = formatTime(e.accessed)
 	}
 
 	sql, correlation := e.filterCountsLocked()
@@ -153,22 +153,22 @@ func (e *entity) elementsLocked() []xmlSetting {
 			given("DuplicateDetectionHistoryTimeWindow", formatDuration(q.DuplicateDetectionHistoryTimeWindow))),
 		only(receivable, xmlSetting{"MaxDeliveryCount", strconv.Itoa(q.MaxDeliveryCount)}),
 		given("EnableBatchedOperations", "true"),
-		only(e.kind != kindSubscription, xmlSetting{"SizeInBytes", strconv.FormatInt(e.usedLocked(), 10)}),
+		only(e.kind != kindSubscription, xmlSetting{"SizeInBytes", strconv.FormatInt(e.usedBytesLocked(), 10)}),
 		only(receivable, xmlSetting{"MessageCount", strconv.Itoa(e.main.all.live + e.dead.all.live)}),
 		given("AuthorizationRules", ""),
 		{"Status", statusNames[e.status]},
-		given("ForwardTo", escaped(q.ForwardTo)),
+		given("ForwardTo", escapeXML(q.ForwardTo)),
 		given("UserMetadata", ""),
-		{"CreatedAt", instant(e.created)},
-		{"UpdatedAt", instant(e.updated)},
+		{"CreatedAt", formatTime(e.created)},
+		{"UpdatedAt", formatTime(e.updated)},
 		{"AccessedAt", accessed},
 		only(e.kind != kindSubscription, given("SupportOrdering", "true")),
 		{"", e.countDetailsLocked()},
 		only(e.kind == kindTopic, xmlSetting{"SubscriptionCount", strconv.Itoa(len(e.subscriptions))}),
 		only(e.kind == kindTopic, xmlSetting{"SqlFilterCount", strconv.Itoa(sql)}),
 		only(e.kind == kindTopic, xmlSetting{"CorrelationFilterCount", strconv.Itoa(correlation)}),
-		given("ForwardDeadLetteredMessagesTo", escaped(q.ForwardDeadLetteredMessagesTo)),
-		given("AutoDeleteOnIdle", forever),
+		given("ForwardDeadLetteredMessagesTo", escapeXML(q.ForwardDeadLetteredMessagesTo)),
+		given("AutoDeleteOnIdle", maxTimeSpan),
 		only(e.kind != kindSubscription, given("EnablePartitioning", "false")),
 		{"EntityAvailabilityStatus", "Available"},
 		only(e.kind != kindSubscription, given("EnableExpress", "false")),
@@ -176,8 +176,8 @@ func (e *entity) elementsLocked() []xmlSetting {
 	}
 }
 
-// filterCountsLocked counts the filters of the subscriptions of a topic. True and false are SQL
-// too.
+// filterCountsLocked counts the filters in a topic's subscriptions. True and false filters count as
+// SQL filters.
 func (e *entity) filterCountsLocked() (sql, correlation int) {
 	for _, s := range e.subscriptions {
 		for _, r := range s.rules {
@@ -191,8 +191,8 @@ func (e *entity) filterCountsLocked() (sql, correlation int) {
 	return sql, correlation
 }
 
-// countDetailsLocked are the runtime properties. A locked message counts as active, as in the
-// service.
+// countDetailsLocked returns the runtime message counts. As in Azure, locked messages count as
+// active.
 func (e *entity) countDetailsLocked() string {
 	c := e.main.countsLocked()
 	var s strings.Builder
@@ -211,7 +211,7 @@ func (e *entity) countDetailsLocked() string {
 // formatDuration writes a duration in ISO 8601.
 func formatDuration(d time.Duration) string {
 	if d == Forever {
-		return forever
+		return maxTimeSpan
 	}
 	days := d / (24 * time.Hour)
 	clock := strings.ToUpper(strings.NewReplacer("h0m", "h", "m0s", "m").Replace((d % (24 * time.Hour)).String()))

@@ -9,7 +9,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// adminMissingLocked reports whether a request is about one entity that does not exist.
+// adminMissingLocked reports whether a targets a queue or topic that does not exist.
 func (b *Broker) adminMissingLocked(a adminRequest) bool {
 	return a.kind == adminEntity && b.namespace.entities[a.path()] == nil
 }
@@ -25,7 +25,7 @@ func (b *Broker) adminGetLocked(a adminRequest) adminReply {
 	case a.kind == adminRule && e != nil && e.rules.find(a.rule) >= 0:
 		return adminReply{status: http.StatusOK, body: b.ruleEntry(e, e.rules[e.rules.find(a.rule)])}
 	case a.kind == adminSubscription && a.list:
-		if topic := b.namespace.entities[lower(a.parent)]; topic != nil {
+		if topic := b.namespace.entities[normalizePath(a.parent)]; topic != nil {
 			return feed("Subscriptions", a, topic.subscriptions, b.entityEntryLocked)
 		}
 		return a.notFound()
@@ -34,7 +34,7 @@ func (b *Broker) adminGetLocked(a adminRequest) adminReply {
 			b.entitiesLocked(map[adminKind]kind{adminQueue: kindQueue, adminTopic: kindTopic}[a.kind]),
 			b.entityEntryLocked)
 	case a.kind == adminEntity && (e == nil || e.kind == kindSubscription):
-		return feed[*entity]("Publicly Listed Services", a, nil, nil) // the service answers so, and not with 404
+		return feed[*entity]("Publicly Listed Services", a, nil, nil) // Azure returns this, not 404
 	case a.kind != adminRule && e != nil:
 		return adminReply{status: http.StatusOK, body: b.entityEntryLocked(e)}
 	}
@@ -47,7 +47,7 @@ func (a adminRequest) notFound() adminReply {
 		a.kind, strings.Trim(a.path()+"/"+a.rule, "/"))
 }
 
-// entitiesLocked returns the entities of a kind in the order of their paths.
+// entitiesLocked returns the entities of kind k, sorted by path.
 func (b *Broker) entitiesLocked(k kind) []*entity {
 	return slices.DeleteFunc(b.namespace.allLocked(), func(e *entity) bool { return e.kind != k })
 }
@@ -69,43 +69,43 @@ func (b *Broker) adminPutLocked(a adminRequest) adminReply {
 			e.cfg.Name)
 	}
 
-	made, faults := b.makeLocked(a)
-	if len(faults) > 0 {
-		return adminError(http.StatusBadRequest, "SubCode=40000. %s", strings.Join(faults, "; "))
+	created, problems := b.newEntityLocked(a)
+	if len(problems) > 0 {
+		return adminError(http.StatusBadRequest, "SubCode=40000. %s", strings.Join(problems, "; "))
 	}
-	if made == nil {
+	if created == nil {
 		return a.notFound()
 	}
 
-	b.addLocked(made)
-	return adminReply{status: http.StatusCreated, body: b.entityEntryLocked(made)}
+	b.addLocked(created)
+	return adminReply{status: http.StatusCreated, body: b.entityEntryLocked(created)}
 }
 
-// makeLocked makes the entity that a request describes, and says what is wrong with it. Without its
-// topic it returns nil.
-func (b *Broker) makeLocked(a adminRequest) (*entity, []string) {
+// newEntityLocked builds the entity that a describes and returns any validation problems. It
+// returns nil for a subscription whose topic does not exist.
+func (b *Broker) newEntityLocked(a adminRequest) (*entity, []string) {
 	r := &settingsReader{broker: b, d: a.description}
 	cfg := r.settings(Queue{Name: a.name, DefaultMessageTimeToLive: Forever}.withDefaults())
 	var e *entity
 	switch a.kind {
 	case adminSubscription:
-		topic := b.namespace.entities[lower(a.parent)]
+		topic := b.namespace.entities[normalizePath(a.parent)]
 		if topic == nil || topic.kind != kindTopic {
 			return nil, nil
 		}
 		s := Subscription{Queue: cfg, Rules: r.defaultRule()}
-		r.faults = append(r.faults, append(names{}.checkSubscription(a.name), s.faults()...)...)
+		r.problems = append(r.problems, append(names{}.checkSubscription(a.name), s.problems()...)...)
 		e = newSubscription(topic, s)
 	default:
-		r.faults = append(r.faults, append(names{}.check(a.name), cfg.faults()...)...)
+		r.problems = append(r.problems, append(names{}.check(a.name), cfg.problems()...)...)
 		e = newEntity(b, map[adminKind]kind{adminQueue: kindQueue, adminTopic: kindTopic}[a.kind], cfg)
 	}
 
 	e.details, e.status = r.details(), r.status(Active)
-	return e, r.faults
+	return e, r.problems
 }
 
-// updateLocked changes the settings of an entity, and detaches its links as the service does.
+// updateLocked changes an entity's settings and, like Azure, detaches its links.
 func (b *Broker) updateLocked(a adminRequest, e *entity) adminReply {
 	if string(a.kind) != e.kind.String() {
 		return adminError(http.StatusConflict, "SubCode=40900. Conflict. The entity '%s' is a %s.", e.cfg.Name, e.kind)
@@ -117,14 +117,14 @@ func (b *Broker) updateLocked(a adminRequest, e *entity) adminReply {
 		"RequiresSession": cfg.RequiresSession != e.cfg.RequiresSession, "RequiresDuplicateDetection": cfg.RequiresDuplicateDetection != e.cfg.RequiresDuplicateDetection,
 	} {
 		if changed {
-			r.faults = append(r.faults,
+			r.problems = append(r.problems,
 				"The value for the "+name+" property of an existing "+e.kind.String()+" cannot be changed.")
 		}
 	}
 
-	r.faults = append(r.faults, cfg.faults()...)
-	if len(r.faults) > 0 {
-		return adminError(http.StatusBadRequest, "SubCode=40000. %s", strings.Join(r.faults, "; "))
+	r.problems = append(r.problems, cfg.problems()...)
+	if len(r.problems) > 0 {
+		return adminError(http.StatusBadRequest, "SubCode=40000. %s", strings.Join(r.problems, "; "))
 	}
 
 	e.cfg, e.details, e.status, e.updated = cfg, r.details(), r.status(e.status), time.Now()
@@ -138,8 +138,8 @@ func (b *Broker) updateLocked(a adminRequest, e *entity) adminReply {
 	}}
 }
 
-// updateDelay is how long after the answer an update detaches links. A live test of azservicebus
-// counts on receiving before.
+// updateDelay is the delay between the response to an update and detaching the entity's links. An
+// azservicebus live test relies on receiving within it.
 const updateDelay = 200 * time.Millisecond
 
 func (b *Broker) detachLinks(e *entity, err *amqp.Error) {
@@ -161,13 +161,13 @@ func (b *Broker) adminDeleteLocked(a adminRequest) adminReply {
 		return adminReply{status: http.StatusOK}
 	}
 
-	gone := append([]*entity{e}, e.subscriptions...)
-	for _, one := range gone {
+	deleted := append([]*entity{e}, e.subscriptions...)
+	for _, one := range deleted {
 		b.namespace.deleteLocked(one)
 	}
 
 	return adminReply{status: http.StatusOK, after: func() {
-		for _, one := range gone {
+		for _, one := range deleted {
 			b.detachLinks(
 				one,
 				amqp.Errorf(amqp.NotFound, "The messaging entity '%s' could not be found: it was deleted.",
@@ -177,15 +177,15 @@ func (b *Broker) adminDeleteLocked(a adminRequest) adminReply {
 	}}
 }
 
-// deleteLocked forgets an entity and everything in it. Who still has a link to it finds it disabled
+// deleteLocked removes an entity and its messages. Links that are still attached see it as disabled
 // and empty.
 func (n *namespace) deleteLocked(e *entity) {
-	delete(n.entities, lower(e.cfg.Name))
+	delete(n.entities, normalizePath(e.cfg.Name))
 	e.status = Disabled
 	for _, s := range []*store{&e.main, &e.dead} {
 		if s.sessions != nil {
 			for _, w := range slices.Clone(s.sessions.waiting) {
-				w.fallDueLocked(time.Now())
+				w.onDeadlineLocked(time.Now())
 			}
 		}
 		s.all.each(0, func(m *message) bool {

@@ -55,7 +55,7 @@ func readRule(list []element, name string) (Rule, error) {
 	}
 	if a := child(list, "Action"); a != nil && a.Type != "EmptyRuleAction" {
 		if a.Type != "SqlRuleAction" {
-			return r, fmt.Errorf("an action of type %q is not known", a.Type)
+			return r, fmt.Errorf("unknown action type %q", a.Type)
 		}
 		r.Action = childText(a.Elements, "SqlExpression")
 		r.ActionParameters, err = readValues(child(a.Elements, "Parameters"))
@@ -89,10 +89,10 @@ func readFilter(f *element) (Filter, error) {
 		}, err
 	}
 
-	return nil, fmt.Errorf("a filter of type %q is not known", f.Type)
+	return nil, fmt.Errorf("unknown filter type %q", f.Type)
 }
 
-// readValues reads names with values of the types of XML Schema.
+// readValues parses key-value pairs whose values have XML Schema types.
 func readValues(list *element) (map[string]any, error) {
 	if list == nil || len(list.Elements) == 0 {
 		return nil, nil
@@ -129,7 +129,7 @@ func parseValue(kind, text string) (any, error) {
 		return time.Parse(time.RFC3339, text)
 	}
 
-	return nil, fmt.Errorf("the type %q is not known", kind)
+	return nil, fmt.Errorf("unknown value type %q", kind)
 }
 
 // ruleEntry describes a rule.
@@ -138,12 +138,12 @@ func (b *Broker) ruleEntry(e *entity, r *rule) string {
 	if r.Action != "" {
 		action = fmt.Sprintf(
 			`<Action i:type="SqlRuleAction"><SqlExpression>%s</SqlExpression><CompatibilityLevel>20</CompatibilityLevel>%s</Action>`,
-			escaped(r.Action),
+			escapeXML(r.Action),
 			xmlValues("Parameters", r.ActionParameters),
 		)
 	}
 	content := fmt.Sprintf("%s%s<CreatedAt>%s</CreatedAt><Name>%s</Name>", xmlFilter(r.Filter), action,
-		instant(r.created), escaped(r.Name))
+		formatTime(r.created), escapeXML(r.Name))
 	return b.entry(e.cfg.Name+"/Rules/"+r.Name, r.Name, "RuleDescription", content, r.created)
 }
 
@@ -152,7 +152,7 @@ func xmlFilter(f Filter) string {
 	case SQLFilter:
 		return fmt.Sprintf(
 			`<Filter i:type="SqlFilter"><SqlExpression>%s</SqlExpression><CompatibilityLevel>20</CompatibilityLevel>%s</Filter>`,
-			escaped(f.Expression),
+			escapeXML(f.Expression),
 			xmlValues("Parameters", f.Parameters),
 		)
 	case CorrelationFilter:
@@ -162,7 +162,7 @@ func xmlFilter(f Filter) string {
 			{"SessionId", f.SessionID}, {"ReplyToSessionId", f.ReplyToSessionID}, {"ContentType", f.ContentType},
 		} {
 			if one.value != "" {
-				fmt.Fprintf(&s, "<%s>%s</%s>", one.name, escaped(one.value), one.name)
+				fmt.Fprintf(&s, "<%s>%s</%s>", one.name, escapeXML(one.value), one.name)
 			}
 		}
 		return fmt.Sprintf(
@@ -177,7 +177,7 @@ func xmlFilter(f Filter) string {
 	return `<Filter i:type="TrueFilter"><SqlExpression>1=1</SqlExpression><CompatibilityLevel>20</CompatibilityLevel></Filter>`
 }
 
-// xmlValues writes names with values, in the order of the names.
+// xmlValues encodes key-value pairs, sorted by key.
 func xmlValues(name string, values map[string]any) string {
 	var s strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -185,10 +185,10 @@ func xmlValues(name string, values map[string]any) string {
 		fmt.Fprintf(
 			&s,
 			`<KeyValueOfstringanyType><Key>%s</Key><Value i:type="d6p1:%s" xmlns:d6p1="%s">%s</Value></KeyValueOfstringanyType>`,
-			escaped(key),
+			escapeXML(key),
 			kind,
 			xmlSchema,
-			escaped(text),
+			escapeXML(text),
 		)
 	}
 	if s.Len() == 0 {
@@ -198,15 +198,15 @@ func xmlValues(name string, values map[string]any) string {
 }
 
 func xmlValue(v any) (kind, text string) {
-	switch v := plain(v).(type) {
+	switch v := normalizeValue(v).(type) {
 	case int64:
-		return "int", strconv.FormatInt(v, 10) // Go reads no other name of a whole number
+		return "int", strconv.FormatInt(v, 10) // the only integer type the Go SDK parses
 	case float64:
 		return "double", strconv.FormatFloat(v, 'g', -1, 64)
 	case bool:
 		return "boolean", strconv.FormatBool(v)
 	case time.Time:
-		return "dateTime", instant(v)
+		return "dateTime", formatTime(v)
 	default:
 		return "string", fmt.Sprint(v)
 	}

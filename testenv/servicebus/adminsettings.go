@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A description is what an entry describes: settings by name, in the order in which they came.
+// A description is the content of an Atom entry: its settings, in document order.
 type description struct {
 	XMLName  xml.Name
 	Elements []element `xml:",any"`
@@ -24,7 +24,7 @@ type element struct {
 	Text     string    `xml:",chardata"`
 }
 
-// child returns the child of a name, or nil.
+// child returns the first element with the given name, or nil.
 func child(list []element, name string) *element {
 	i := slices.IndexFunc(list, func(e element) bool { return e.XMLName.Local == name })
 	if i < 0 {
@@ -40,21 +40,21 @@ func childText(list []element, name string) string {
 	return ""
 }
 
-// A settingsReader reads the settings of an entity, and collects what is wrong with them.
+// A settingsReader parses entity settings and collects validation problems.
 type settingsReader struct {
 	broker   *Broker
 	d        description
-	existing *entity // nil where one is made
-	faults   []string
+	existing *entity // nil when creating an entity
+	problems []string
 }
 
-// forever is how clients write a time without an end: the largest TimeSpan of .NET.
-const forever = "P10675199DT2H48M5.4775807S"
+// maxTimeSpan is .NET's TimeSpan.MaxValue, which clients send for an unlimited duration.
+const maxTimeSpan = "P10675199DT2H48M5.4775807S"
 
-// longestDays is more than any time that is not meant to be without an end.
-const longestDays = 36_500
+// maxFiniteDays is the threshold above which a duration is treated as unlimited.
+const maxFiniteDays = 36_500
 
-// settings returns the settings of an entity, where the description has them.
+// settings returns q overridden by the settings in the description.
 func (r *settingsReader) settings(q Queue) Queue {
 	r.duration("LockDuration", &q.LockDuration)
 	r.duration("DefaultMessageTimeToLive", &q.DefaultMessageTimeToLive)
@@ -68,32 +68,32 @@ func (r *settingsReader) settings(q Queue) Queue {
 	q.ForwardTo, _ = r.text("ForwardTo")
 	q.ForwardDeadLetteredMessagesTo, _ = r.text("ForwardDeadLetteredMessagesTo")
 	r.partitions(&q)
-	r.faults = append(r.faults, q.forwardFaults(func(path string) bool {
+	r.problems = append(r.problems, q.forwardProblems(func(path string) bool {
 		e := r.broker.namespace.entities[path]
 		return e != nil && e.kind != kindSubscription
 	})...)
 	return q
 }
 
-// partitionsOf is how many partitions the service gives an entity that has them, each of the size
-// that was asked for.
-const partitionsOf = 16
+// partitionCount is the number of partitions in a partitioned Azure entity. Each has the requested
+// size.
+const partitionCount = 16
 
-// partitions reads whether an entity is partitioned. Here it is one log all the same, whose order
-// is better than it need be.
+// partitions reads EnablePartitioning. The emulator still uses a single store, so its ordering is
+// stronger than Azure's.
 func (r *settingsReader) partitions(q *Queue) {
 	on := false
 	r.flag("EnablePartitioning", &on)
 	switch {
 	case r.existing == nil && on:
-		q.MaxSize *= partitionsOf
+		q.MaxSize *= partitionCount
 	case r.existing != nil && on != (r.existing.details["EnablePartitioning"] == "true"):
-		r.fault("Partitioning cannot be changed for %s. ", r.existing.kind)
+		r.errorf("Partitioning cannot be changed for %s. ", r.existing.kind)
 	}
 }
 
-func (r *settingsReader) fault(format string, args ...any) {
-	r.faults = append(r.faults, fmt.Sprintf(format, args...))
+func (r *settingsReader) errorf(format string, args ...any) {
+	r.problems = append(r.problems, fmt.Sprintf(format, args...))
 }
 
 func (r *settingsReader) text(name string) (string, bool) {
@@ -108,14 +108,14 @@ func (r *settingsReader) duration(name string, dst *time.Duration) {
 	}
 
 	days, _, _ := strings.Cut(strings.TrimPrefix(s, "P"), "D")
-	if n, err := strconv.Atoi(days); err == nil && n > longestDays {
+	if n, err := strconv.Atoi(days); err == nil && n > maxFiniteDays {
 		*dst = Forever
 		return
 	}
 
 	d, err := parseDuration(s)
 	if err != nil {
-		r.fault("%s: %v", name, err)
+		r.errorf("%s: %v", name, err)
 		return
 	}
 
@@ -129,7 +129,7 @@ func (r *settingsReader) flag(name string, dst *bool) {
 	}
 	b, err := strconv.ParseBool(s)
 	if err != nil {
-		r.fault("%s: %q is neither true nor false", name, s)
+		r.errorf("%s: %q is neither true nor false", name, s)
 		return
 	}
 	*dst = b
@@ -142,30 +142,30 @@ func (r *settingsReader) number(name string, set func(int)) {
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil {
-		r.fault("%s: %q is not a whole number", name, s)
+		r.errorf("%s: %q is not an integer", name, s)
 		return
 	}
 	set(n)
 }
 
-// status returns the status that the description gives.
-func (r *settingsReader) status(otherwise Status) Status {
+// status returns the status in the description, or fallback if there is none.
+func (r *settingsReader) status(fallback Status) Status {
 	s, ok := r.text("Status")
 	if !ok {
-		return otherwise
+		return fallback
 	}
 	i := slices.Index(statusNames, s)
 	if i < 0 {
-		r.fault("Status: %q is not one of %s", s, strings.Join(statusNames, ", "))
-		return otherwise
+		r.errorf("Status: %q is not one of %s", s, strings.Join(statusNames, ", "))
+		return fallback
 	}
 	return Status(i)
 }
 
-// statusNames are the names of the statuses, in their order.
+// statusNames is indexed by [Status].
 var statusNames = []string{"Active", "Disabled", "SendDisabled", "ReceiveDisabled"}
 
-// details returns the settings as they were written, to be read again as they were.
+// details returns the raw settings, so that later reads can echo them verbatim.
 func (r *settingsReader) details() map[string]string {
 	all := map[string]string{}
 	for _, e := range r.d.Elements {
@@ -177,7 +177,7 @@ func (r *settingsReader) details() map[string]string {
 	return all
 }
 
-// defaultRule returns the rule with which a subscription is made, if the description has one.
+// defaultRule returns a new subscription's initial rule, if the description has one.
 func (r *settingsReader) defaultRule() []Rule {
 	e := child(r.d.Elements, "DefaultRuleDescription")
 	if e == nil {
@@ -185,7 +185,7 @@ func (r *settingsReader) defaultRule() []Rule {
 	}
 	rule, err := readRule(e.Elements, defaultRule)
 	if err != nil {
-		r.fault("DefaultRuleDescription: %v", err)
+		r.errorf("DefaultRuleDescription: %v", err)
 	}
 	return []Rule{rule}
 }

@@ -2,22 +2,20 @@ package servicebus
 
 import "time"
 
-// An agenda knows when the broker has to look at something again: where a lock or a life ends, or a
-// message is scheduled.
-type agenda struct {
+// A scheduler tracks deadlines: lock expiry, message expiry and scheduled delivery.
+type scheduler struct {
 	deadlines heap[timed]
 	timer     *time.Timer
-	armed     time.Time // when timer fires; zero when it does not
+	armed     time.Time // when timer fires; zero if it is not running
 }
 
-// Something timed falls due once at a time that it was put on the agenda for. It is off the agenda
-// when it falls due.
+// A timed value is notified once when its deadline passes, after it is removed from the scheduler.
 type timed interface {
 	slot() *alarm
-	fallDueLocked(now time.Time)
+	onDeadlineLocked(now time.Time)
 }
 
-// An alarm is a place on the agenda.
+// An alarm is a scheduler entry.
 type alarm struct {
 	deadline time.Time
 	index    int
@@ -25,15 +23,15 @@ type alarm struct {
 
 func (a *alarm) slot() *alarm { return a }
 
-func newAgenda() agenda {
-	return agenda{deadlines: heap[timed]{
+func newScheduler() scheduler {
+	return scheduler{deadlines: heap[timed]{
 		less: func(a, b timed) bool { return a.slot().deadline.Before(b.slot().deadline) },
 		at:   func(t timed) *int { return &t.slot().index },
 	}}
 }
 
-// watchLocked sets the time at which the broker has to look at something; zero is never.
-func (n *namespace) watchLocked(t timed, at time.Time) {
+// setDeadlineLocked sets or replaces t's deadline. The zero time clears it.
+func (n *namespace) setDeadlineLocked(t timed, at time.Time) {
 	n.deadlines.remove(t)
 	if at.IsZero() || n.closed {
 		return
@@ -43,8 +41,7 @@ func (n *namespace) watchLocked(t timed, at time.Time) {
 	n.armLocked()
 }
 
-// armLocked makes the timer fire no later than the first deadline. A timer that fires too early
-// costs nothing.
+// armLocked makes the timer fire no later than the earliest deadline. Firing early is harmless.
 func (n *namespace) armLocked() {
 	if n.deadlines.len() == 0 || n.closed {
 		return
@@ -76,8 +73,8 @@ func (n *namespace) tick() {
 	n.armLocked()
 }
 
-// advanceLocked does everything that time has made due. Every operation begins with it, so that
-// nothing depends on when the timer's goroutine runs.
+// advanceLocked processes every deadline that has passed. Each operation calls it first, so results
+// do not depend on when the timer goroutine runs.
 func (n *namespace) advanceLocked(now time.Time) {
 	for n.deadlines.len() > 0 {
 		t := n.deadlines.first()
@@ -85,6 +82,6 @@ func (n *namespace) advanceLocked(now time.Time) {
 			return
 		}
 		n.deadlines.remove(t)
-		t.fallDueLocked(now)
+		t.onDeadlineLocked(now)
 	}
 }

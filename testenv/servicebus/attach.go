@@ -16,11 +16,11 @@ const (
 	sessionFilter    = "com.microsoft:session-filter"
 )
 
-// resolve finds what is at an address. The error is what the client is told; loud tells that the
-// broker knows the thing and does not implement it.
-func (b *Broker) resolve(address string) (n *node, err *amqp.Error, loud bool) {
-	path := lower(address)
-	if strings.Contains(path, "://") { // Python and Proton name a node by its whole URL
+// resolve returns the node at an address, or the error to send to the client. unsupported is true
+// if the address names an Azure feature that the emulator does not implement.
+func (b *Broker) resolve(address string) (n *node, err *amqp.Error, unsupported bool) {
+	path := normalizePath(address)
+	if strings.Contains(path, "://") { // Python and Proton address a node by its full URL
 		path = audiencePath(path)
 	}
 	if path == cbsAddress {
@@ -34,15 +34,15 @@ func (b *Broker) resolve(address string) (n *node, err *amqp.Error, loud bool) {
 	if n.store = b.namespace.lookup(n.path); n.store != nil {
 		return n, nil, false
 	}
-	if what := unimplementedPath(n.path); what != "" {
+	if feature := unimplementedPath(n.path); feature != "" {
 		return nil, amqp.Errorf(amqp.NotAllowed, "the embedded Service Bus does not implement %s: %s",
-			what, address), true
+			feature, address), true
 	}
 
 	return nil, amqp.Errorf(amqp.NotFound, "The messaging entity '%s' could not be found.", address), false
 }
 
-// unimplementedPath names what a path asks for that the service has and this broker does not.
+// unimplementedPath returns the unimplemented Azure feature that path refers to, or "".
 func unimplementedPath(path string) string {
 	if strings.Contains(path, "/$transfer") {
 		return "transfer dead-letter queues"
@@ -53,9 +53,9 @@ func unimplementedPath(path string) string {
 // Opened implements [amqp.Handler].
 func (b *Broker) Opened(c *amqp.Conn) {
 	b.opts.History.Add(effect(history.Connect))
-	b.admitKey(c)
+	b.authenticatePlain(c)
 	a := b.opts.Faults.At(fault.Point{Op: history.Connect, Phase: fault.After})
-	if isNone(a) || !b.endure(a) {
+	if isNone(a) || !b.awaitFault(a) {
 		return
 	}
 
@@ -69,9 +69,9 @@ func (b *Broker) Opened(c *amqp.Conn) {
 	case fault.Garble:
 		c.SendRaw([]byte{0, 0, 0, 12, 2, 0, 0, 0, 0xde, 0xad, 0xbe, 0xef})
 	case fault.Lag:
-		b.refuse("fault of kind Lag at a connection")
+		b.recordUnsupported("fault.Lag on a connection")
 	default:
-		c.Close(planned(a, amqp.ConnectionForced))
+		c.Close(injectedError(a, amqp.ConnectionForced))
 	}
 }
 
@@ -87,18 +87,18 @@ func (b *Broker) Attach(l *amqp.Link) {
 	}
 
 	b.perform(step{
-		point:  fault.Point{Op: history.Attach, Key: address, Entity: address},
-		link:   l,
-		do:     func() { b.attach(l, a, address) },
-		answer: func() {},
+		point:   fault.Point{Op: history.Attach, Key: address, Entity: address},
+		link:    l,
+		do:      func() { b.attach(l, a, address) },
+		respond: func() {},
 		refuse: func(f fault.Action) {
-			l.Refuse(planned(f, condServerBusy))
-			l.Detach(planned(f, condServerBusy)) // after the effect it is attached already
+			l.Refuse(injectedError(f, condServerBusy))
+			l.Detach(injectedError(f, condServerBusy)) // in the After phase, the link is already attached
 		},
 	})
 }
 
-// attach decides on a link.
+// attach accepts or rejects a link.
 func (b *Broker) attach(l *amqp.Link, a amqp.Attach, address string) {
 	n, err := b.admit(l, a, address)
 	ev := history.Event{Op: history.Attach, Entity: address, Effect: err == nil}
@@ -115,7 +115,7 @@ func (b *Broker) attach(l *amqp.Link, a amqp.Attach, address string) {
 	if !p.add(l, n) {
 		return
 	}
-	if id, session := sessionWanted(a); session && n.kind == nodeEntity && l.PeerReceives() {
+	if id, session := requestedSession(a); session && n.kind == nodeEntity && l.PeerReceives() {
 		n.store.acceptSession(newConsumer(l, a, n), id, sessionWait(a))
 		return
 	}
@@ -123,7 +123,7 @@ func (b *Broker) attach(l *amqp.Link, a amqp.Attach, address string) {
 	terms := amqp.Terms{}
 	switch {
 	case !l.PeerReceives():
-		terms.MaxMessageSize = uint64(b.maxMessage(n))
+		terms.MaxMessageSize = uint64(b.maxMessageSize(n))
 		terms.Properties = amqp.Map{{Key: propertyBatchSize, Value: min(terms.MaxMessageSize, maxBatchSize)}}
 		if terms.Credit = uint32(b.opts.SenderCredit); b.opts.WithholdCredit && n.kind == nodeEntity {
 			terms.Credit = 0
@@ -131,7 +131,7 @@ func (b *Broker) attach(l *amqp.Link, a amqp.Attach, address string) {
 	case n.kind == nodeEntity:
 		b.consume(l, a, n)
 	default:
-		b.replyOver(l, a, n)
+		b.addReplyLink(l, a, n)
 	}
 
 	if !l.Accept(terms) {
@@ -142,17 +142,17 @@ func (b *Broker) attach(l *amqp.Link, a amqp.Attach, address string) {
 	b.Credit(l)
 }
 
-// admit says what a link may be attached to, or why it may not.
+// admit validates and authorizes an attach request and returns its node.
 func (b *Broker) admit(l *amqp.Link, a amqp.Attach, address string) (*node, *amqp.Error) {
 	if a.Coordinator {
-		b.refuse("transactions")
+		b.recordUnsupported("transactions")
 		return nil, amqp.Errorf(amqp.NotAllowed, "the embedded Service Bus does not implement transactions")
 	}
 
-	n, err, loud := b.resolve(address)
+	n, err, unsupported := b.resolve(address)
 	if err != nil {
-		if loud {
-			b.refuse(err.Description)
+		if unsupported {
+			b.recordUnsupported(err.Description)
 		}
 		return nil, err
 	}
@@ -161,11 +161,11 @@ func (b *Broker) admit(l *amqp.Link, a amqp.Attach, address string) (*node, *amq
 	}
 
 	if n.kind == nodeEntity {
-		if err := n.store.direction(l.PeerReceives()); err != nil {
+		if err := n.store.checkDirection(l.PeerReceives()); err != nil {
 			return nil, err
 		}
-		_, session := sessionWanted(a)
-		if err := cmp.Or(n.store.fits(session), n.store.forwards()); l.PeerReceives() && err != nil {
+		_, session := requestedSession(a)
+		if err := cmp.Or(n.store.checkSessionMode(session), n.store.checkNotForwarding()); l.PeerReceives() && err != nil {
 			return nil, err
 		}
 	}
@@ -183,13 +183,13 @@ func (b *Broker) admit(l *amqp.Link, a amqp.Attach, address string) (*node, *amq
 	return n, n.store.entity.open(n.kind, l.PeerReceives())
 }
 
-// direction says why messages cannot go this way: nothing is received from a topic, and nothing is
-// sent to a subscription or to dead letters.
-func (s *store) direction(receives bool) *amqp.Error {
+// checkDirection rejects receiving from a topic, and sending to a subscription or dead-letter
+// queue.
+func (s *store) checkDirection(receives bool) *amqp.Error {
 	switch {
 	case receives && s.entity.kind == kindTopic:
 		return amqp.Errorf(amqp.NotAllowed,
-			"Nothing can be received from the topic %s; its subscriptions have the messages.",
+			"Cannot receive from the topic %s; receive from one of its subscriptions.",
 			s.path)
 	case receives:
 		return nil
@@ -204,8 +204,8 @@ func (s *store) direction(receives bool) *amqp.Error {
 	return nil
 }
 
-// maxMessage bounds what a sender to a node may send, in bytes.
-func (b *Broker) maxMessage(n *node) int {
+// maxMessageSize returns the size limit for messages sent to n, in bytes.
+func (b *Broker) maxMessageSize(n *node) int {
 	if n.store == nil {
 		return b.opts.MaxMessageSize
 	}
@@ -214,7 +214,7 @@ func (b *Broker) maxMessage(n *node) int {
 	return n.store.entity.cfg.MaxMessageSize
 }
 
-// admitCBS refuses a second pair of links in the strict mode.
+// admitCBS rejects a second pair of $cbs links if [Options.OneCBSLink] is set.
 func (b *Broker) admitCBS(l *amqp.Link) *amqp.Error {
 	if !b.opts.OneCBSLink {
 		return nil
@@ -228,7 +228,7 @@ func (b *Broker) admitCBS(l *amqp.Link) *amqp.Error {
 	return nil
 }
 
-// open says whether the queue's status lets a link be attached.
+// open returns an error if the entity's status forbids the link, and otherwise records the access.
 func (e *entity) open(kind nodeKind, receives bool) *amqp.Error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -246,7 +246,7 @@ func (b *Broker) consume(l *amqp.Link, a amqp.Attach, n *node) {
 	n.store.addConsumerLocked(newConsumer(l, a, n))
 }
 
-func (b *Broker) replyOver(l *amqp.Link, a amqp.Attach, n *node) {
+func (b *Broker) addReplyLink(l *amqp.Link, a amqp.Attach, n *node) {
 	r := &replyLink{link: l, node: n, settled: a.SenderSettleMode != nil && *a.SenderSettleMode == 1}
 	if a.Target != nil {
 		r.address = a.Target.Address
@@ -269,7 +269,7 @@ func (b *Broker) Credit(l *amqp.Link) {
 		r := p.reply[l]
 		p.mu.Unlock()
 		if r != nil {
-			r.pump()
+			r.flush()
 		}
 		return
 	}

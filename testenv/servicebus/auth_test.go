@@ -42,7 +42,7 @@ func sign(resource, name, secret string, expires time.Time) string {
 	return "SharedAccessSignature sr=" + sr + "&sig=" + url.QueryEscape(base64.StdEncoding.EncodeToString(h.Sum(nil))) + "&se=" + se + "&skn=" + name
 }
 
-func TestTokensAreVerified(t *testing.T) {
+func TestAuth_VerifiesSAS(t *testing.T) {
 	const host = "sb://embedded.example"
 	key := func(resource, name, secret string, life time.Duration) func() string {
 		return func() string {
@@ -68,7 +68,7 @@ func TestTokensAreVerified(t *testing.T) {
 		"a signature for another queue": {problem: "InvalidAudience", connection: key("sb://embedded.example/ord", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour)},
 		"a signature for another host":  {problem: "InvalidAudience", connection: key("sb://other.example/orders", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour)},
 		"a signature that has expired":  {problem: "ExpiredToken", connection: key("sb://embedded.example/", "RootManageSharedAccessKey", "SAS_KEY_VALUE", -time.Second)},
-		"a text that is no signature":   {problem: "does not begin with", connection: func() string { return "Endpoint=" + host + ";SharedAccessSignature=nonsense" }},
+		"malformed token":               {problem: "does not begin with", connection: func() string { return "Endpoint=" + host + ";SharedAccessSignature=nonsense" }},
 		"a signature without an expiry": {problem: "expiry", connection: func() string { return "Endpoint=" + host + ";SharedAccessSignature=SharedAccessSignature sr=x&sig=y" }},
 		"a signature that is not base64": {problem: "base64", connection: func() string {
 			return "Endpoint=" + host + ";SharedAccessSignature=SharedAccessSignature sr=x&sig=!&se=99999999999"
@@ -98,7 +98,7 @@ func (c staticCredential) GetToken(context.Context, policy.TokenRequestOptions) 
 	return azcore.AccessToken{Token: string(c), ExpiresOn: time.Now().Add(time.Hour)}, nil
 }
 
-func TestTokensOfAnIdentityAreAcceptedWhenTheyMayBe(t *testing.T) {
+func TestAuth_AcceptJWT(t *testing.T) {
 	for name, accept := range map[string]bool{"accepted": true, "refused": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestTokensOfAnIdentityAreAcceptedWhenTheyMayBe(t *testing.T) {
 	}
 }
 
-func TestMissingQueueIsNotFound(t *testing.T) {
+func TestAttach_MissingQueueIsNotFound(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("nowhere", nil)
 		require.NoError(t, err)
@@ -137,7 +137,7 @@ func TestMissingQueueIsNotFound(t *testing.T) {
 	})
 }
 
-func TestQueueNamesDoNotDependOnCase(t *testing.T) {
+func TestAttach_IgnoresNameCase(t *testing.T) {
 	bubble(t, servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{{Name: "Team/Orders"}}}}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("team/ORDERS", nil)
 		require.NoError(t, err)
@@ -152,7 +152,7 @@ func TestQueueNamesDoNotDependOnCase(t *testing.T) {
 	})
 }
 
-func TestKeysAllowOnlyTheirRights(t *testing.T) {
+func TestAuth_EnforcesKeyRights(t *testing.T) {
 	o := servicebus.Options{Keys: []servicebus.Key{
 		{Name: "sender", Secret: "s", Rights: servicebus.Send}, {Name: "listener", Secret: "l", Rights: servicebus.Listen},
 	}}
@@ -177,7 +177,7 @@ func TestKeysAllowOnlyTheirRights(t *testing.T) {
 	})
 }
 
-func TestRightsAreTakenAndGivenBackAtRunTime(t *testing.T) {
+func TestSetRights_RevokesAndRestores(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		r := w.receiver()
@@ -193,7 +193,7 @@ func TestRightsAreTakenAndGivenBackAtRunTime(t *testing.T) {
 	})
 }
 
-func TestLinksEndWhenTheirTokenExpires(t *testing.T) {
+func TestAuth_TokenExpiryDetachesLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, servicebus.Options{})
 		token := sign("sb://embedded.example/", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Now().Add(time.Hour))
@@ -208,11 +208,11 @@ func TestLinksEndWhenTheirTokenExpires(t *testing.T) {
 	})
 }
 
-func TestRefreshedTokensKeepLinksOpen(t *testing.T) {
+func TestAuth_TokenRefreshKeepsLinks(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		r := w.receiver()
 		_, err := r.ReceiveMessages(within(t, 3*time.Hour), 1, nil)
-		require.ErrorIs(t, err, context.DeadlineExceeded, "the client refreshes the two hours of its tokens")
+		require.ErrorIs(t, err, context.DeadlineExceeded, "the SDK refreshes its two-hour tokens")
 		n, err := w.Links("orders", servicebus.Receivers)
 		require.NoError(t, err)
 		require.Equal(t, 1, n)

@@ -14,11 +14,10 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// BenchmarkReceiveAndComplete measures one receiver of the client library that completes 64
-// messages at once.
+// BenchmarkReceiveAndComplete measures one SDK receiver that completes 64 messages concurrently.
 func BenchmarkReceiveAndComplete(b *testing.B) {
-	for _, door := range []string{"memory", "socket"} {
-		b.Run(door, func(b *testing.B) { receiveAndComplete(b, door == "memory") })
+	for _, transport := range []string{"memory", "socket"} {
+		b.Run(transport, func(b *testing.B) { receiveAndComplete(b, transport == "memory") })
 	}
 }
 
@@ -83,7 +82,7 @@ func benchClient(b *testing.B, broker *servicebus.Broker, memory bool) *azservic
 	return c
 }
 
-// BenchmarkStore measures what it takes to store a message that nobody receives.
+// BenchmarkStore measures storing a message in a queue without receivers.
 func BenchmarkStore(b *testing.B) {
 	broker, err := servicebus.New(servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{{Name: "orders"}}}})
 	require.NoError(b, err)

@@ -15,29 +15,29 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// ErrClosed is returned by the doors of a broker that has been closed.
+// ErrClosed is returned by [Broker.Dial] and [Broker.Serve] after the broker is closed.
 var ErrClosed = errors.New("servicebus: the broker is closed")
 
-// A Broker is one namespace. Its methods are safe for concurrent use.
+// A Broker emulates one Service Bus namespace. Its methods are safe for concurrent use.
 type Broker struct {
 	opts      Options
 	namespace *namespace
-	made      time.Time
+	created   time.Time
 	payloads  payloads
 	done      chan struct{}
-	wg        sync.WaitGroup // every goroutine of the broker but timers
+	wg        sync.WaitGroup // all broker goroutines except timers
 
-	mu       sync.Mutex
-	closed   bool                // guarded by mu
-	peers    map[*peer]struct{}  // guarded by mu
-	doors    []net.Listener      // guarded by mu
-	mute     amqp.Mute           // guarded by mu; for new connections too
-	refusals []string            // guarded by mu
-	tried    map[string]struct{} // guarded by mu; refusals that were logged
+	mu        sync.Mutex
+	closed    bool                // guarded by mu
+	peers     map[*peer]struct{}  // guarded by mu
+	listeners []net.Listener      // guarded by mu
+	mute      amqp.Mute           // guarded by mu; also applies to new connections
+	refusals  []string            // guarded by mu
+	logged    map[string]struct{} // guarded by mu; refusals that were logged
 }
 
-// New returns a broker with the queues, topics and subscriptions of the options. It reports every
-// fault of the options at once.
+// New returns a broker with the configured queues, topics and subscriptions. The error lists every
+// invalid option.
 func New(o Options) (*Broker, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -46,17 +46,16 @@ func New(o Options) (*Broker, error) {
 	b := &Broker{
 		opts:      o,
 		namespace: newNamespace(),
-		made:      time.Now(),
+		created:   time.Now(),
 		done:      make(chan struct{}),
 		peers:     map[*peer]struct{}{},
-		tried:     map[string]struct{}{},
+		logged:    map[string]struct{}{},
 	}
 	b.build(o.Config)
 	return b, nil
 }
 
-// Close cuts every connection and ends the broker. It returns when all goroutines of the broker
-// have ended.
+// Close drops all connections, stops the broker and waits for its goroutines to exit.
 func (b *Broker) Close() {
 	b.mu.Lock()
 	if !b.closed {
@@ -64,10 +63,10 @@ func (b *Broker) Close() {
 		close(b.done)
 	}
 
-	doors := b.doors
-	b.doors = nil
+	listeners := b.listeners
+	b.listeners = nil
 	b.mu.Unlock()
-	for _, l := range doors {
+	for _, l := range listeners {
 		_ = l.Close() // it may be closed already
 	}
 
@@ -89,8 +88,8 @@ func (b *Broker) connections() []*peer {
 	return ps
 }
 
-// ConnectionString returns what a client needs to connect to addr, with the first key. Behind
-// [Broker.Dial] any address does.
+// ConnectionString returns a connection string for addr that uses the first key. With
+// [Broker.Dial], any address works.
 func (b *Broker) ConnectionString(addr string) string {
 	k := b.opts.Keys[0]
 	return fmt.Sprintf(
@@ -108,15 +107,14 @@ func (b *Broker) Dial(ctx context.Context) (net.Conn, error) {
 	}
 	client, server := net.Pipe()
 	if !b.spawn(func() { b.serve(server) }) {
-		_ = server.Close() // nobody has seen it
+		_ = server.Close() // never used
 		return nil, ErrClosed
 	}
 	return client, nil
 }
 
-// Serve accepts connections from l until ctx is done or the broker is closed, and closes l.
-// Connections that were accepted go on until the broker is closed. It returns nil when it was asked
-// to stop.
+// Serve accepts connections from l until ctx is done or the broker is closed, then closes l and
+// returns nil. Accepted connections stay open until the broker is closed.
 func (b *Broker) Serve(ctx context.Context, l net.Listener) error {
 	b.mu.Lock()
 	if b.closed {
@@ -124,7 +122,7 @@ func (b *Broker) Serve(ctx context.Context, l net.Listener) error {
 		return ErrClosed
 	}
 
-	b.doors = append(b.doors, l)
+	b.listeners = append(b.listeners, l)
 	b.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
 	defer stop()
@@ -138,7 +136,7 @@ func (b *Broker) Serve(ctx context.Context, l net.Listener) error {
 			return fmt.Errorf("servicebus: accept on %v: %w", l.Addr(), err)
 		}
 		if !b.spawn(func() { b.serve(nc) }) {
-			_ = nc.Close() // too late for it
+			_ = nc.Close() // the broker is closed
 			return nil
 		}
 	}
@@ -156,11 +154,11 @@ func (b *Broker) isClosed() bool {
 // serve runs one connection.
 func (b *Broker) serve(nc net.Conn) {
 	a := b.opts.Faults.At(fault.Point{Op: history.Connect, Phase: fault.Before})
-	if !isNone(a) && (!b.endure(a) || a.Kind != fault.None) {
+	if !isNone(a) && (!b.awaitFault(a) || a.Kind != fault.None) {
 		if a.Kind == fault.Silence {
 			<-b.done
 		}
-		_ = nc.Close() // that is the fault
+		_ = nc.Close() // the injected fault
 		return
 	}
 
@@ -179,8 +177,8 @@ func (b *Broker) serve(nc net.Conn) {
 	if err := p.conn.Serve(); err != nil && !b.isClosed() {
 		b.opts.Logger.LogAttrs(context.Background(), slog.LevelDebug, "connection ended", slog.Any("error", err))
 		if p, ok := errors.AsType[*amqp.ProtocolError](err); ok && p.Speaks() != "" {
-			b.refuse(
-				p.Speaks() + ": a connection string with UseDevelopmentEmulator=true makes the clients of Azure speak plain AMQP")
+			b.recordUnsupported(
+				p.Speaks() + ": add UseDevelopmentEmulator=true to the connection string to use plain AMQP")
 		}
 	}
 
@@ -201,32 +199,32 @@ func (b *Broker) spawn(f func()) bool {
 	return true
 }
 
-// refuse records that a client asked for something that the broker does not implement.
-func (b *Broker) refuse(what string) {
+// recordUnsupported records that a client used a feature that the broker does not implement.
+func (b *Broker) recordUnsupported(feature string) {
 	b.mu.Lock()
-	b.refusals = append(b.refusals, what)
-	_, known := b.tried[what]
-	b.tried[what] = struct{}{}
+	b.refusals = append(b.refusals, feature)
+	_, known := b.logged[feature]
+	b.logged[feature] = struct{}{}
 	b.mu.Unlock()
-	b.opts.History.Add(history.Event{Op: history.Refused, Error: what})
+	b.opts.History.Add(history.Event{Op: history.Refused, Error: feature})
 	if b.opts.OnRefusal != nil {
-		b.opts.OnRefusal(what)
+		b.opts.OnRefusal(feature)
 	}
 	if !known {
 		b.opts.Logger.LogAttrs(context.Background(), slog.LevelError, "not implemented by the embedded Service Bus",
-			slog.String("what", what))
+			slog.String("what", feature))
 	}
 }
 
-// Refusals returns what clients asked for and the broker does not implement, in order. A test
-// environment fails the test when there are any.
+// Refusals returns the unimplemented features that clients have used, in order. A test environment
+// fails the test if there are any.
 func (b *Broker) Refusals() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.refusals)
 }
 
-// sleep waits, and reports false when the broker was closed meanwhile.
+// sleep waits for d. It returns false if the broker is closed first.
 func (b *Broker) sleep(d time.Duration) bool {
 	if d <= 0 {
 		return !b.isClosed()

@@ -2,7 +2,7 @@ package servicebus
 
 import "time"
 
-// build makes the entities of a configuration.
+// build creates the entities in c.
 func (b *Broker) build(c Config) {
 	for _, q := range c.Queues {
 		b.addLocked(newEntity(b, kindQueue, q))
@@ -16,20 +16,20 @@ func (b *Broker) build(c Config) {
 	}
 }
 
-// newSubscription makes a subscription, which its topic does not know yet.
+// newSubscription creates a subscription without adding it to its topic.
 func newSubscription(topic *entity, s Subscription) *entity {
 	cfg := s.Queue
 	cfg.Name = topic.cfg.Name + subscriptionsInfix + s.Name
 	cfg.MaxSize = topic.cfg.MaxSize
 	e := newEntity(topic.broker, kindSubscription, cfg)
-	e.topic, e.accessed = topic, e.created     // the service counts the making of a subscription
-	e.rules, _ = newRules(s.Rules, time.Now()) // their faults were found before
+	e.topic, e.accessed = topic, e.created     // Azure counts creation as an access
+	e.rules, _ = newRules(s.Rules, time.Now()) // validated by the caller
 	return e
 }
 
-// addLocked makes an entity known.
+// addLocked registers an entity with the namespace and its topic.
 func (b *Broker) addLocked(e *entity) {
-	b.namespace.entities[lower(e.cfg.Name)] = e
+	b.namespace.entities[normalizePath(e.cfg.Name)] = e
 	if e.topic != nil {
 		e.topic.subscriptions = append(e.topic.subscriptions, e)
 	}

@@ -12,15 +12,15 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// A grant is a token that a connection has put for a path.
+// A grant holds the rights that a connection's token gives it on a path.
 type grant struct {
 	rights  Rights
 	expires time.Time
 	timer   *time.Timer
 }
 
-// jwtLife is how long a token of type jwt is taken to be good, whose content is not looked at.
-const jwtLife = time.Hour
+// jwtLifetime is the assumed validity of a JWT. The broker does not parse JWTs.
+const jwtLifetime = time.Hour
 
 // putToken handles a request at $cbs.
 func (b *Broker) putToken(r *request) {
@@ -28,21 +28,21 @@ func (b *Broker) putToken(r *request) {
 	path := audiencePath(name)
 	var status reply
 	b.perform(step{
-		point:  fault.Point{Op: history.PutToken, Key: path},
-		link:   r.link,
-		do:     func() { status = b.grant(r, name, path) },
-		answer: func() { r.answer(status) },
-		refuse: func(a fault.Action) { r.answer(plannedReply(a, http.StatusUnauthorized)) },
+		point:   fault.Point{Op: history.PutToken, Key: path},
+		link:    r.link,
+		do:      func() { status = b.grant(r, name, path) },
+		respond: func() { r.respond(status) },
+		refuse:  func(a fault.Action) { r.respond(injectedReply(a, http.StatusUnauthorized)) },
 	})
 }
 
-// grant checks a token and remembers what it allows.
+// grant verifies a token and records its rights.
 func (b *Broker) grant(r *request, audience, path string) reply {
 	st := reply{status: http.StatusAccepted, description: "Accepted"}
 	rights, expires, problem := b.verify(r, audience)
 	if problem != "" {
 		st = reply{status: http.StatusUnauthorized, description: problem, condition: amqp.UnauthorizedAccess}
-	} else if _, err, loud := b.resolve(path); err != nil && !loud && path != "" {
+	} else if _, err, unsupported := b.resolve(path); err != nil && !unsupported && path != "" {
 		st = reply{status: http.StatusNotFound, description: err.Description, condition: amqp.NotFound}
 	}
 
@@ -57,43 +57,44 @@ func (b *Broker) grant(r *request, audience, path string) reply {
 	return st
 }
 
-// verify returns what a token allows and until when, or what is wrong with it.
+// verify returns a token's rights and expiry, or why it is invalid.
 func (b *Broker) verify(r *request, audience string) (Rights, time.Time, string) {
 	if op, _ := r.property("operation").(string); op != "put-token" {
-		return 0, time.Time{}, "operation " + op + " is not known at $cbs"
+		return 0, time.Time{}, "operation " + op + " is not supported by $cbs"
 	}
 
 	token, _ := r.body.(string)
 	kind, _ := r.property("type").(string)
 	switch {
-	case kind == "jwt" && strings.HasPrefix(token, sasPrefix): // Python announces its signatures so; the service looks at the token
+	case kind == "jwt" && strings.HasPrefix(token, sasPrefix):
+		// The Python SDK labels SAS tokens as jwt. Azure goes by the token's content.
 		return verifySAS(token, audience, b.opts.Keys, time.Now())
 	case kind == "jwt" && !b.opts.AcceptJWT:
 		return 0, time.Time{}, "InvalidToken: tokens of type jwt are not accepted; set AcceptJWT"
 	case kind == "jwt" && token == "":
 		return 0, time.Time{}, "InvalidToken: the token is empty"
 	case kind == "jwt":
-		return Manage, time.Now().Add(jwtLife), ""
+		return Manage, time.Now().Add(jwtLifetime), ""
 	case kind == "servicebus.windows.net:sastoken":
 		return verifySAS(token, audience, b.opts.Keys, time.Now())
 	}
 
-	return 0, time.Time{}, "InvalidToken: type " + kind + " is not known"
+	return 0, time.Time{}, "InvalidToken: type " + kind + " is not supported"
 }
 
-// admitKey lets a connection do what a key allows that the client showed by SASL PLAIN, for as long
-// as the connection lives. With a wrong key it may do nothing.
-func (b *Broker) admitKey(c *amqp.Conn) {
+// authenticatePlain grants a connection the rights of its SASL PLAIN key for its lifetime. An
+// invalid key grants nothing.
+func (b *Broker) authenticatePlain(c *amqp.Conn) {
 	name, secret := c.Credentials()
 	for _, k := range b.opts.Keys {
 		if k.Name == name && hmac.Equal([]byte(k.Secret), []byte(secret)) {
-			c.Data.(*peer).put("", k.Rights, time.Now().Add(plainLife))
+			c.Data.(*peer).put("", k.Rights, time.Now().Add(plainLifetime))
 		}
 	}
 }
 
-// plainLife is longer than any connection.
-const plainLife = 365 * 24 * time.Hour
+// plainLifetime outlasts any connection.
+const plainLifetime = 365 * 24 * time.Hour
 
 // audiencePath returns the lower-case path of an audience like amqps://host/queue.
 func audiencePath(audience string) string {
@@ -102,10 +103,10 @@ func audiencePath(audience string) string {
 		rest = audience
 	}
 	_, path, _ := strings.Cut(rest, "/")
-	return lower(path)
+	return normalizePath(path)
 }
 
-// put remembers a grant, and ends what it allows when it expires without having been renewed.
+// put records a grant and revokes it on expiry unless it has been renewed.
 func (p *peer) put(path string, rights Rights, expires time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,7 +121,7 @@ func (p *peer) put(path string, rights Rights, expires time.Time) {
 	p.grants[path] = g
 }
 
-// expire detaches the links that only an expired grant allowed.
+// expire removes an expired grant and detaches the links that no other grant authorizes.
 func (p *peer) expire(path string, g *grant) {
 	p.mu.Lock()
 	if p.grants[path] == g {
@@ -138,12 +139,12 @@ func (p *peer) expire(path string, g *grant) {
 	}
 }
 
-// covers reports whether a grant for a path is one for another path below it too.
+// covers reports whether a grant on the path granted also applies to path.
 func covers(granted, path string) bool {
 	return granted == "" || path == granted || strings.HasPrefix(path, granted+"/")
 }
 
-// authorize says why a connection may not do something at a node.
+// authorize returns an error if the connection lacks the needed rights on n.
 func (p *peer) authorize(n *node, need Rights) *amqp.Error {
 	var have Rights
 	known := false
@@ -182,6 +183,6 @@ func (e *entity) allowed() Rights {
 	return e.rights
 }
 
-func plannedReply(a fault.Action, status int) reply {
+func injectedReply(a fault.Action, status int) reply {
 	return reply{status: cmp.Or(a.Status, status), description: cmp.Or(a.Body, "planned fault"), condition: a.Condition}
 }

@@ -12,14 +12,14 @@ import (
 
 // Config describes the namespace.
 type Config struct {
-	// Namespace is its name. Defaults to "sbemulatorns", the only name that the official emulator
-	// takes.
+	// Namespace is the namespace name. Defaults to "sbemulatorns", the only name that the official
+	// emulator accepts.
 	Namespace string
 	Queues    []Queue
 	Topics    []Topic
 }
 
-// Queue describes a queue. The zero value of a field means its default.
+// Queue describes a queue. Zero-valued fields use their defaults.
 type Queue struct {
 	Name string
 	// LockDuration is how long a delivery stays locked. Defaults to 1 minute; at most 5 minutes.
@@ -27,14 +27,13 @@ type Queue struct {
 	// MaxDeliveryCount is the number of deliveries after which a message is dead-lettered. Defaults
 	// to 10.
 	MaxDeliveryCount int
-	// DefaultMessageTimeToLive is the longest life of a message, and its life when it names none.
+	// DefaultMessageTimeToLive is both the default and the maximum time to live of a message.
 	// Defaults to 1 hour.
 	DefaultMessageTimeToLive time.Duration
-	// DeadLetteringOnMessageExpiration keeps messages whose life has ended in the dead-letter
-	// queue, instead of dropping them.
+	// DeadLetteringOnMessageExpiration dead-letters expired messages instead of dropping them.
 	DeadLetteringOnMessageExpiration bool
-	// RequiresSession gives messages to the receiver that has locked their session, and refuses
-	// messages without one.
+	// RequiresSession delivers messages only to the receiver that holds their session lock, and
+	// rejects messages without a session ID.
 	RequiresSession bool
 	// RequiresDuplicateDetection drops a message whose MessageId was seen within
 	// DuplicateDetectionHistoryTimeWindow.
@@ -42,33 +41,33 @@ type Queue struct {
 	// DuplicateDetectionHistoryTimeWindow is how long a MessageId is remembered. Defaults to 10
 	// minutes; at most 7 days.
 	DuplicateDetectionHistoryTimeWindow time.Duration
-	// MaxSize bounds the bytes of all messages of the queue, its dead letters included. Defaults to
-	// 1 GiB.
+	// MaxSize limits the total size of the queue's messages in bytes, including dead letters.
+	// Defaults to 1 GiB.
 	MaxSize int64
-	// MaxMessageSize bounds a message or a batch, in bytes. Defaults to the one of [Options].
+	// MaxMessageSize limits a message or a batch, in bytes. Defaults to [Options.MaxMessageSize].
 	MaxMessageSize int
-	// ForwardTo and ForwardDeadLetteredMessagesTo name queues or topics to which messages and dead
-	// letters move on. A message moves at most four times. While the target cannot take it, it
-	// waits and is tried again every ten seconds.
+	// ForwardTo and ForwardDeadLetteredMessagesTo name the queue or topic to which messages and
+	// dead letters are auto-forwarded, for at most four hops. If the target rejects a message,
+	// forwarding is retried every ten seconds.
 	ForwardTo, ForwardDeadLetteredMessagesTo string
 }
 
-// Topic describes a topic. The zero value of a field means its default, which is that of a queue.
+// Topic describes a topic. Zero-valued fields use the same defaults as [Queue].
 type Topic struct {
 	Name string
-	// DefaultMessageTimeToLive bounds the life of a message in every subscription, beside the one
-	// of the subscription.
+	// DefaultMessageTimeToLive caps the time to live in every subscription. A subscription may set
+	// a lower limit.
 	DefaultMessageTimeToLive time.Duration
 	// RequiresDuplicateDetection drops a message whose MessageId was seen within
 	// DuplicateDetectionHistoryTimeWindow, before any subscription gets a copy.
 	RequiresDuplicateDetection          bool
 	DuplicateDetectionHistoryTimeWindow time.Duration
-	// MaxSize bounds the bytes of all messages of all subscriptions together.
+	// MaxSize limits the total size of the messages in all subscriptions, in bytes.
 	MaxSize       int64
 	Subscriptions []Subscription
 }
 
-// settings are those of the entity that a topic is.
+// settings returns the topic's entity settings.
 func (t Topic) settings() Queue {
 	return Queue{
 		Name:                                t.Name,
@@ -79,28 +78,28 @@ func (t Topic) settings() Queue {
 	}.withDefaults()
 }
 
-// Subscription describes a subscription: a queue that its topic fills with copies. Its path, for
-// the methods of [Broker], is "topic/Subscriptions/name". It has no duplicate detection and no
-// MaxSize of its own; the topic has both.
+// Subscription describes a topic subscription. [Broker] methods address it as
+// "topic/Subscriptions/name". Duplicate detection and MaxSize are configured on the topic.
 type Subscription struct {
 	Queue
-	// Rules select the messages. Defaults to one that selects all, with the name "$Default".
+	// Rules select the messages to receive. Defaults to one rule, "$Default", that matches all
+	// messages.
 	Rules []Rule
 }
 
-// faults are the settings and the rules that are not allowed.
-func (s Subscription) faults() []string {
-	all := s.Queue.faults()
+// problems describes each invalid setting and rule.
+func (s Subscription) problems() []string {
+	all := s.Queue.problems()
 	if s.RequiresDuplicateDetection {
-		all = append(all, "RequiresDuplicateDetection is a setting of the topic")
+		all = append(all, "RequiresDuplicateDetection must be set on the topic")
 	}
-	_, ofRules := newRules(s.Rules, time.Time{})
-	return append(all, ofRules...)
+	_, ruleProblems := newRules(s.Rules, time.Time{})
+	return append(all, ruleProblems...)
 }
 
 const subscriptionsInfix = "/Subscriptions/"
 
-// Forever is a DefaultMessageTimeToLive without an end.
+// Forever is an unlimited DefaultMessageTimeToLive.
 const Forever = time.Duration(1<<63 - 1)
 
 const (
@@ -137,8 +136,8 @@ func (q Queue) withDefaults() Queue {
 }
 
 const (
-	nameRule             = `a queue or topic name has 1 to 260 characters, none of \?#@*$, and no slash at its ends`
-	subscriptionNameRule = "a subscription name has 1 to 50 letters, digits, dots, hyphens and underscores"
+	nameRule             = `a queue or topic name must have 1 to 260 characters, none of \?#@*$, and no outer slashes`
+	subscriptionNameRule = "a subscription name must have 1 to 50 letters, digits, dots, hyphens and underscores"
 )
 
 func validName(s string) bool {
@@ -147,7 +146,7 @@ func validName(s string) bool {
 
 var subscriptionName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,50}$`)
 
-// validate holds the entities against the limits of the service, and reports all faults at once.
+// validate checks the entities against Azure's limits and reports every problem.
 func (c Config) validate() error {
 	seen := names{}
 	var errs []error
@@ -155,74 +154,74 @@ func (c Config) validate() error {
 	for i, q := range c.Queues {
 		errs = append(
 			errs,
-			located(fmt.Sprintf("queue %d %q", i, q.Name),
-				slices.Concat(seen.check(q.Name), q.faults(), q.forwardFaults(known)))...)
+			errorsAt(fmt.Sprintf("queue %d %q", i, q.Name),
+				slices.Concat(seen.check(q.Name), q.problems(), q.forwardProblems(known)))...)
 	}
 
 	for i, t := range c.Topics {
 		at := fmt.Sprintf("topic %d %q", i, t.Name)
-		errs = append(errs, located(at, append(seen.check(t.Name), t.settings().faults()...))...)
+		errs = append(errs, errorsAt(at, append(seen.check(t.Name), t.settings().problems()...))...)
 		own := names{}
 		for j, s := range t.Subscriptions {
 			errs = append(
 				errs,
-				located(fmt.Sprintf("%s, subscription %d %q", at, j, s.Name),
-					slices.Concat(own.checkSubscription(s.Name), s.faults(), s.forwardFaults(known)))...)
+				errorsAt(fmt.Sprintf("%s, subscription %d %q", at, j, s.Name),
+					slices.Concat(own.checkSubscription(s.Name), s.problems(), s.forwardProblems(known)))...)
 		}
 	}
 
 	return errors.Join(errs...)
 }
 
-// targets returns what reports whether a path is one of a queue or a topic.
+// targets returns a function that reports whether a path names a queue or topic.
 func (c Config) targets() func(path string) bool {
 	paths := map[string]bool{}
 	for _, q := range c.Queues {
-		paths[lower(q.Name)] = true
+		paths[normalizePath(q.Name)] = true
 	}
 	for _, t := range c.Topics {
-		paths[lower(t.Name)] = true
+		paths[normalizePath(t.Name)] = true
 	}
 	return func(path string) bool { return paths[path] }
 }
 
-// located turns texts into errors that begin with a place.
-func located(at string, faults []string) []error {
-	errs := make([]error, len(faults))
-	for i, f := range faults {
+// errorsAt converts problems to errors prefixed with a location.
+func errorsAt(at string, problems []string) []error {
+	errs := make([]error, len(problems))
+	for i, f := range problems {
 		errs[i] = fmt.Errorf("%s: %s", at, f)
 	}
 	return errs
 }
 
-// names are the names that are taken, in lower case.
+// names is the set of names in use, in lower case.
 type names map[string]bool
 
-// check returns what is wrong with a name of a queue or a topic, and takes it.
+// check validates and reserves a queue or topic name.
 func (n names) check(name string) []string {
 	if !validName(name) {
 		return []string{nameRule}
 	}
-	return n.take(name)
+	return n.reserve(name)
 }
 
 func (n names) checkSubscription(name string) []string {
 	if !subscriptionName.MatchString(name) {
 		return []string{subscriptionNameRule}
 	}
-	return n.take(name)
+	return n.reserve(name)
 }
 
-func (n names) take(name string) []string {
+func (n names) reserve(name string) []string {
 	if n[strings.ToLower(name)] {
-		return []string{"the name is used twice (names do not depend on case)"}
+		return []string{"duplicate name (names are case-insensitive)"}
 	}
 	n[strings.ToLower(name)] = true
 	return nil
 }
 
-// faults are the settings that the service does not allow.
-func (q Queue) faults() []string {
+// problems describes each setting that Azure does not allow.
+func (q Queue) problems() []string {
 	var all []string
 	check := func(ok bool, format string, args ...any) {
 		if !ok {

@@ -28,7 +28,7 @@ const emulatorFile = `{
   }
 }`
 
-func TestEmulatorConfigurationIsRead(t *testing.T) {
+func TestReadConfig_Queues(t *testing.T) {
 	c, err := servicebus.ReadConfig(strings.NewReader(emulatorFile))
 	require.NoError(t, err)
 	require.Equal(t, servicebus.Config{Namespace: "sbemulatorns", Queues: []servicebus.Queue{
@@ -47,7 +47,7 @@ func TestEmulatorConfigurationIsRead(t *testing.T) {
 	b.Close()
 }
 
-func TestTopicsOfTheEmulatorConfigurationAreRead(t *testing.T) {
+func TestReadConfig_Topics(t *testing.T) {
 	c, err := servicebus.ReadConfig(strings.NewReader(`{"UserConfig": {"Namespaces": [{"Topics": [{
 		"Name": "events", "Properties": {"DefaultMessageTimeToLive": "PT30M", "DuplicateDetectionHistoryTimeWindow": "PT1M", "RequiresDuplicateDetection": true},
 		"Subscriptions": [
@@ -89,7 +89,7 @@ func TestTopicsOfTheEmulatorConfigurationAreRead(t *testing.T) {
 	b.Close()
 }
 
-func TestFaultsOfTheEmulatorConfigurationAreReportedAtOnce(t *testing.T) {
+func TestReadConfig_ReportsAllErrors(t *testing.T) {
 	_, err := servicebus.ReadConfig(strings.NewReader(`{"UserConfig": {"Namespaces": [{"Name": "other", "Extra": 1,
 		"Topics": [{"Name": "Q", "Queues": [], "Properties": {"LockDuration": "PT1M"}, "Subscriptions": [
 			{"Name": "a/b", "Properties": {"RequiresDuplicateDetection": true}}, {"Name": "s", "Properties": {"LockDuration": "PT6M"}}, {"Name": "S"},
@@ -108,26 +108,26 @@ func TestFaultsOfTheEmulatorConfigurationAreReportedAtOnce(t *testing.T) {
 		]}]}}`))
 
 	for _, want := range []string{
-		"UserConfig.Namespaces[0].Extra: is not known", `UserConfig.Namespaces[0].Name: must be "sbemulatorns"`,
-		"UserConfig.Namespaces[0].Topics[0].Queues: is not known", `Topics[0].Name: "Q" is used twice`,
-		"Topics[0].Properties.LockDuration: is not known", "Topics[0].Subscriptions[0].Properties.RequiresDuplicateDetection: is not known",
-		`Topics[0].Subscriptions[0].Name: "a/b": a subscription name has`, "Topics[0].Subscriptions[2].Name: \"S\" is used twice",
-		`Subscriptions[3].Rules: rule "r": the filter: at 5: the parameter @p has no value`, `rule "R": the action: at 6`,
-		"Rules[1].Properties.Action.X: is not known", `rule "a/b": a rule name has`, `Rules[2].Properties.FilterType: "Other" is neither`,
-		`rule "empty": the filter: a correlation filter needs at least one property`, "Rules[3].Properties.CorrelationFilter.Properties.a: must be a string, a number",
+		"UserConfig.Namespaces[0].Extra: unknown member", `UserConfig.Namespaces[0].Name: must be "sbemulatorns"`,
+		"UserConfig.Namespaces[0].Topics[0].Queues: unknown member", `Topics[0].Name: duplicate name "Q"`,
+		"Topics[0].Properties.LockDuration: unknown member", "Topics[0].Subscriptions[0].Properties.RequiresDuplicateDetection: unknown member",
+		`Topics[0].Subscriptions[0].Name: "a/b": a subscription name must have`, "Topics[0].Subscriptions[2].Name: duplicate name \"S\"",
+		`Subscriptions[3].Rules: rule "r": invalid filter: at 5: the parameter @p has no value`, `rule "R": invalid action: at 6`,
+		"Rules[1].Properties.Action.X: unknown member", `rule "a/b": a rule name must have`, `Rules[2].Properties.FilterType: "Other" is neither`,
+		`rule "empty": invalid filter: a correlation filter needs at least one property`, "Rules[3].Properties.CorrelationFilter.Properties.a: must be a string, a number",
 		"Topics[0].Subscriptions[1].Properties.LockDuration: PT6M is not between",
-		`Queues[0].Properties.LockDuration: "1 minute" is not an ISO 8601 duration`, "Queues[0].Properties.MaxDeliveryCount: must be a whole number from 1 to 10",
-		`Queues[0].Properties: ForwardTo: there is no queue or topic "x"`, "Queues[0].Properties: ForwardTo is not for entities that require sessions",
-		"Queues[0].Properties.MaxDeliveryCnt: is not known", "Queues[1].Name: \"Q\" is used twice", "Queues[1].Properties.LockDuration: PT6M is not between",
+		`Queues[0].Properties.LockDuration: "1 minute" is not an ISO 8601 duration`, "Queues[0].Properties.MaxDeliveryCount: must be an integer from 1 to 10",
+		`Queues[0].Properties: ForwardTo: there is no queue or topic "x"`, "Queues[0].Properties: ForwardTo cannot be combined with RequiresSession",
+		"Queues[0].Properties.MaxDeliveryCnt: unknown member", "Queues[1].Name: duplicate name \"Q\"", "Queues[1].Properties.LockDuration: PT6M is not between",
 		"Queues[1].Properties.DefaultMessageTimeToLive: P1D is not between", "Queues[1].Properties.RequiresDuplicateDetection: must be true or false",
-		"Queues[1].Properties.MaxDeliveryCount: must be", `Queues[2].Name: "a$b": a queue or topic name has`, "Queues[2].Properties: must be an object",
+		"Queues[1].Properties.MaxDeliveryCount: must be", `Queues[2].Name: "a$b": a queue or topic name must have`, "Queues[2].Properties: must be an object",
 		`Queues[3].Name: ""`, "Queues[3].Properties.ForwardDeadLetteredMessagesTo: must be a string",
 	} {
 		require.ErrorContains(t, err, want)
 	}
 }
 
-func TestBrokenEmulatorConfigurationsAreErrors(t *testing.T) {
+func TestReadConfig_RejectsMalformedFiles(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "not JSON", "[]": "must be an object", "{}": "UserConfig: is missing", `{"UserConfig": {"Namespaces": 1}}`: "must be an array",
 		`{"UserConfig": {"Namespaces": []}}`: "exactly one", `{"UserConfig": {"Namespaces": [{"Queues": [1]}]}}`: "Queues[0]: must be an object",
@@ -138,7 +138,7 @@ func TestBrokenEmulatorConfigurationsAreErrors(t *testing.T) {
 	}
 }
 
-func TestFaultsOfOptionsAreReportedAtOnce(t *testing.T) {
+func TestNew_ReportsAllErrors(t *testing.T) {
 	_, err := servicebus.New(servicebus.Options{
 		Config: servicebus.Config{Queues: []servicebus.Queue{
 			{Name: "q", LockDuration: time.Hour, MaxDeliveryCount: -1}, {Name: "Q/", MaxSize: -1}, {Name: "Q", DuplicateDetectionHistoryTimeWindow: 8 * 24 * time.Hour, DefaultMessageTimeToLive: -1},
@@ -150,17 +150,17 @@ func TestFaultsOfOptionsAreReportedAtOnce(t *testing.T) {
 	})
 
 	for _, want := range []string{
-		`queue 0 "q": LockDuration 1h0m0s must be at most 5m0s`, "MaxDeliveryCount -1", `queue 1 "Q/": a queue or topic name has`, "MaxSize -1", `queue 2 "Q": the name is used twice`,
-		`topic 0 "q": the name is used twice`, `topic 0 "q": MaxSize -1`, `topic 0 "q", subscription 0 "s": MaxDeliveryCount 2001`,
-		`topic 0 "q", subscription 1 "S": the name is used twice`, `subscription 2 "": a subscription name has`,
-		"RequiresDuplicateDetection is a setting of the topic", `subscription 3 "x": rule "R": the name is used twice`, `rule "f": the filter: at 1`,
+		`queue 0 "q": LockDuration 1h0m0s must be at most 5m0s`, "MaxDeliveryCount -1", `queue 1 "Q/": a queue or topic name must have`, "MaxSize -1", `queue 2 "Q": duplicate name`,
+		`topic 0 "q": duplicate name`, `topic 0 "q": MaxSize -1`, `topic 0 "q", subscription 0 "s": MaxDeliveryCount 2001`,
+		`topic 0 "q", subscription 1 "S": duplicate name`, `subscription 2 "": a subscription name must have`,
+		"RequiresDuplicateDetection must be set on the topic", `subscription 3 "x": rule "R": duplicate name`, `rule "f": invalid filter: at 1`,
 		"DuplicateDetectionHistoryTimeWindow 192h0m0s", "DefaultMessageTimeToLive -1ns", "a key needs", "MaxMessageSize 1 must be", "must not be negative",
 	} {
 		require.ErrorContains(t, err, want)
 	}
 }
 
-func TestDurationsOfTheConfiguration(t *testing.T) {
+func TestReadConfig_Durations(t *testing.T) {
 	for in, want := range map[string]time.Duration{
 		"PT5S": 5 * time.Second, "PT1M": time.Minute, "PT4M59.5S": 4*time.Minute + 59500*time.Millisecond, "P0DT0H1M0S": time.Minute, "PT300S": 5 * time.Minute,
 		"": time.Minute,
@@ -185,7 +185,7 @@ func FuzzReadConfig(f *testing.F) {
 			return
 		}
 		b, err := servicebus.New(servicebus.Options{Config: c})
-		require.NoError(t, err, "what was read without a fault must be usable")
+		require.NoError(t, err, "New must accept any configuration that ReadConfig accepts")
 		b.Close()
 	})
 }

@@ -9,9 +9,9 @@ import (
 
 func (p *configReader) text(o object, key string) string {
 	v, ok := o.v[key]
-	s, isText := v.(string)
-	if ok && !isText && v != nil {
-		p.fault(o.at(key), "must be a string")
+	s, isString := v.(string)
+	if ok && !isString && v != nil {
+		p.errorf(o.at(key), "must be a string")
 	}
 	return s
 }
@@ -20,15 +20,15 @@ func (p *configReader) flag(o object, key string) bool {
 	v, ok := o.v[key]
 	b, isBool := v.(bool)
 	if ok && !isBool && v != nil {
-		p.fault(o.at(key), "must be true or false")
+		p.errorf(o.at(key), "must be true or false")
 	}
 	return b
 }
 
-func (p *configReader) duration(o object, key string, missing time.Duration, l limits) time.Duration {
+func (p *configReader) duration(o object, key string, fallback time.Duration, l limits) time.Duration {
 	s := p.text(o, key)
 	if s == "" {
-		return missing
+		return fallback
 	}
 
 	d, err := parseDuration(s)
@@ -36,8 +36,8 @@ func (p *configReader) duration(o object, key string, missing time.Duration, l l
 		d, err = 100*365*24*time.Hour, nil
 	}
 	if err != nil {
-		p.fault(o.at(key), "%v", err)
-		return missing
+		p.errorf(o.at(key), "%v", err)
+		return fallback
 	}
 	if d < l.min || d > l.max {
 		p.warning(o.at(key), "%s is not between %v and %v, the limits of the official emulator", s, l.min, l.max)
@@ -46,19 +46,19 @@ func (p *configReader) duration(o object, key string, missing time.Duration, l l
 	return d
 }
 
-func (p *configReader) count(o object, key string, missing, most int) int {
+func (p *configReader) count(o object, key string, fallback, limit int) int {
 	v, ok := o.v[key]
 	if !ok || v == nil {
-		return missing
+		return fallback
 	}
 	n, isNumber := v.(json.Number)
 	i, err := n.Int64()
 	if !isNumber || err != nil || i < 1 || i > math.MaxInt32 {
-		p.fault(o.at(key), "must be a whole number from 1 to %d", most)
-		return missing
+		p.errorf(o.at(key), "must be an integer from 1 to %d", limit)
+		return fallback
 	}
-	if int(i) > most {
-		p.warning(o.at(key), "must be a whole number from 1 to %d for the official emulator", most)
+	if int(i) > limit {
+		p.warning(o.at(key), "must be an integer from 1 to %d for the official emulator", limit)
 	}
 	return int(i)
 }

@@ -9,18 +9,18 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// A consumer is a receiver link of a client on a queue.
+// A consumer is a client's receiver link.
 type consumer struct {
 	link *amqp.Link
 	node *node
-	// takes tells that messages are deleted as they are sent (receive-and-delete).
-	takes bool
-	// session is the one that the link has locked, where sessions are required; nil when the lock
-	// was lost.
+	// receiveAndDelete is true if messages are deleted on delivery rather than locked.
+	receiveAndDelete bool
+	// session is the session that the link has locked. It is nil if the entity has no sessions or
+	// the lock was lost.
 	session *session
 }
 
-// payloads lends buffers for encoding messages.
+// payloads pools buffers for encoding messages.
 type payloads struct{ pool sync.Pool }
 
 func (p *payloads) get() *[]byte {
@@ -37,9 +37,9 @@ func (p *payloads) put(b *[]byte) {
 	}
 }
 
-// newConsumer returns a receiver that gets nothing yet.
+// newConsumer returns a consumer that is not yet registered with a store.
 func newConsumer(l *amqp.Link, a amqp.Attach, n *node) *consumer {
-	return &consumer{link: l, node: n, takes: a.SenderSettleMode != nil && *a.SenderSettleMode == 1}
+	return &consumer{link: l, node: n, receiveAndDelete: a.SenderSettleMode != nil && *a.SenderSettleMode == 1}
 }
 
 func (s *store) addConsumerLocked(c *consumer) { s.consumers = append(s.consumers, c) }
@@ -54,7 +54,7 @@ func (s *store) removeConsumerLocked(l *amqp.Link) *consumer {
 	return nil
 }
 
-// detached forgets a receiver that has gone, and gives up its session.
+// detached removes a detached receiver and releases its session.
 func (s *store) detached(l *amqp.Link) {
 	s.entity.mu.Lock()
 	defer s.entity.mu.Unlock()
@@ -62,14 +62,14 @@ func (s *store) detached(l *amqp.Link) {
 	if c != nil && c.session != nil && !s.entity.closed {
 		now := time.Now()
 		s.entity.advanceLocked(now)
-		if c.session != nil { // the lock may have ended right now
+		if c.session != nil { // advanceLocked may have expired the lock
 			c.session.releaseLocked(now)
 		}
 	}
 }
 
-// nextLocked finds the next consumer with credit for which there is a message, in turn, and takes
-// one credit of it. It returns nil when there is no such consumer.
+// nextLocked picks, round-robin, a consumer that has credit and an available message, and reserves
+// one credit. It returns nil if there is none.
 func (s *store) nextLocked() (*consumer, *message) {
 	n := len(s.consumers)
 	for range n {
@@ -82,7 +82,7 @@ func (s *store) nextLocked() (*consumer, *message) {
 	return nil, nil
 }
 
-// readyFor returns the messages that a consumer can get, or nil when there are none.
+// readyFor returns the messages available to c, or nil if there are none.
 func (s *store) readyFor(c *consumer) *heap[*message] {
 	ready := &s.ready
 	if s.sessions != nil {
@@ -117,13 +117,13 @@ func (e *entity) mayReceiveLocked() bool { return e.status == Active || e.status
 func (e *entity) maySendLocked() bool { return e.status == Active || e.status == ReceiveDisabled }
 
 func (c *consumer) op() string {
-	if c.takes {
+	if c.receiveAndDelete {
 		return history.Take
 	}
 	return history.Lock
 }
 
-// deliverLocked asks the fault plan and delivers one message, for which a credit is reserved.
+// deliverLocked delivers one message, subject to the fault plan. A credit must already be reserved.
 func (c *consumer) deliverLocked(s *store, m *message, now time.Time) {
 	b := s.entity.broker
 	before := b.opts.Faults.At(fault.Point{Op: c.op(), Key: m.key, Entity: s.path, Phase: fault.Before})
@@ -132,39 +132,39 @@ func (c *consumer) deliverLocked(s *store, m *message, now time.Time) {
 		return
 	}
 
-	s.entity.watchLocked(m, time.Time{}) // neither available nor locked meanwhile
-	holds := c.session
-	holds.beginLocked()
-	b.later(before, func() {
+	s.entity.setDeadlineLocked(m, time.Time{}) // neither available nor locked during the delay
+	held := c.session
+	held.beginLocked()
+	b.afterFault(before, func() {
 		s.entity.mu.Lock()
 		defer s.entity.mu.Unlock()
 		now := time.Now()
 		s.entity.advanceLocked(now)
-		holds.doneLocked()
-		if before.Kind == fault.None && c.link.Attached() && c.session == holds {
+		held.doneLocked()
+		if before.Kind == fault.None && c.link.Attached() && c.session == held {
 			c.lockAndSendLocked(s, m, now)
 			s.dispatchLocked(now)
 			return
 		}
-		c.back(s, m, now)
+		c.cancelDeliveryLocked(s, m, now)
 		b.spawn(func() { b.applyFault(c.link, before, nil) })
 	})
 }
 
-// back returns a message that was not locked after all. The credit stays used: the client never
-// hears of it.
-func (c *consumer) back(s *store, m *message, now time.Time) {
-	s.settleDownLocked(m, now)
+// cancelDeliveryLocked requeues a message that a fault kept from being locked. The credit is not
+// returned, and the client is not notified.
+func (c *consumer) cancelDeliveryLocked(s *store, m *message, now time.Time) {
+	s.requeueLocked(m, now)
 	s.dispatchLocked(now)
 }
 
-// lockAndSendLocked has the effect of a delivery, asks the plan again, and sends the message.
+// lockAndSendLocked locks or deletes m, then sends it subject to the fault plan's After phase.
 func (c *consumer) lockAndSendLocked(s *store, m *message, now time.Time) {
 	if s.expireLocked(m, now) {
 		c.link.Unreserve()
 		return
 	}
-	if c.takes {
+	if c.receiveAndDelete {
 		s.recordLocked(effect(history.Take), m)
 	} else {
 		s.lockLocked(m, now)
@@ -173,33 +173,33 @@ func (c *consumer) lockAndSendLocked(s *store, m *message, now time.Time) {
 
 	b := s.entity.broker
 	buf := b.payloads.get()
-	*buf = m.encodeTo(*buf, !c.takes)
-	tag := netToken(newToken())
-	if c.takes {
+	*buf = m.encodeTo(*buf, !c.receiveAndDelete)
+	tag := deliveryTag(newToken())
+	if c.receiveAndDelete {
 		s.removeLocked(m)
 	} else {
-		tag = netToken(m.token)
+		tag = deliveryTag(m.token)
 	}
 
 	c.node.touch()
 	after := b.opts.Faults.At(fault.Point{Op: c.op(), Key: m.key, Entity: s.path, Phase: fault.After})
 	if isNone(after) {
-		c.link.Deliver(tag, c.takes, *buf)
+		c.link.Deliver(tag, c.receiveAndDelete, *buf)
 		b.payloads.put(buf)
 		return
 	}
 
-	holds := c.session
-	holds.beginLocked()
-	b.later(after, func() {
+	held := c.session
+	held.beginLocked()
+	b.afterFault(after, func() {
 		if after.Kind == fault.None {
-			c.link.Deliver(tag, c.takes, *buf)
+			c.link.Deliver(tag, c.receiveAndDelete, *buf)
 		} else {
 			b.applyFault(c.link, after, nil)
 		}
 		s.entity.mu.Lock()
 		defer s.entity.mu.Unlock()
-		holds.doneLocked()
+		held.doneLocked()
 		s.dispatchLocked(time.Now())
 	})
 }

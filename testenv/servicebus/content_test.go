@@ -15,7 +15,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// encoded returns a message of the client library in its encoding.
+// encoded returns the encoding of a go-amqp message.
 func encoded(t *testing.T, m goamqp.Message) []byte {
 	t.Helper()
 	b, err := m.MarshalBinary()
@@ -23,7 +23,7 @@ func encoded(t *testing.T, m goamqp.Message) []byte {
 	return b
 }
 
-func TestPropertiesOfEveryTypePassUnchanged(t *testing.T) {
+func TestMessage_PreservesPropertyTypes(t *testing.T) {
 	bubble(t, servicebus.Options{AcceptAnyProperty: true}, func(t *testing.T, w *env) {
 		properties := map[string]any{
 			"null": nil, "bool": true, "ubyte": uint8(1), "ushort": uint16(2), "uint": uint32(3), "ulong": uint64(math.MaxUint64),
@@ -56,10 +56,10 @@ func TestPropertiesOfEveryTypePassUnchanged(t *testing.T) {
 	})
 }
 
-func TestMessageIDsOfEveryTypePassUnchanged(t *testing.T) {
+func TestMessage_PreservesIDTypes(t *testing.T) {
 	ids := map[string]any{
 		"string": "m1", "ulong": uint64(7), "uuid": goamqp.UUID{1}, "binary": []byte{1, 2}, "empty": "",
-		"blanks": "  ", "beyond ASCII": "é/\\#?%\x00", "very long": string(bytes.Repeat([]byte("x"), 2000)),
+		"whitespace": "  ", "non-ASCII": "é/\\#?%\x00", "very long": string(bytes.Repeat([]byte("x"), 2000)),
 	}
 	for name, id := range ids {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestMessageIDsOfEveryTypePassUnchanged(t *testing.T) {
 	}
 }
 
-func TestBodiesOfEveryKindPassByteForByte(t *testing.T) {
+func TestMessage_PreservesBodyBytes(t *testing.T) {
 	gzip, err := base64.StdEncoding.DecodeString("H4sIAAAAAAAC/6tWyi9KSS3yTFGyUnLUNVTSUUrMzS/NK1GyMjGoBQCNIgQ4HQAAAA==")
 	require.NoError(t, err)
 	bodies := map[string]goamqp.Message{
@@ -128,7 +128,7 @@ func TestBodiesOfEveryKindPassByteForByte(t *testing.T) {
 	}
 }
 
-func TestPoisonPropertiesReachTheClientAsTheyAre(t *testing.T) {
+func TestMessage_PassesPoisonProperties(t *testing.T) {
 	for name, value := range map[string]any{"a number": int32(1), "a boolean": true, "null": nil} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
@@ -144,7 +144,7 @@ func TestPoisonPropertiesReachTheClientAsTheyAre(t *testing.T) {
 	}
 }
 
-func TestAnnotationsOfTheSenderPassAndThoseOfTheBrokerWin(t *testing.T) {
+func TestMessage_BrokerAnnotationsWin(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		_, err := w.Send("orders", amqp.Message{
 			Header: &amqp.Header{Durable: true, Priority: new(uint8), DeliveryCount: 5},
@@ -167,7 +167,7 @@ func TestAnnotationsOfTheSenderPassAndThoseOfTheBrokerWin(t *testing.T) {
 	})
 }
 
-func TestBatchBecomesItsMessages(t *testing.T) {
+func TestSend_UnpacksBatch(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
@@ -188,7 +188,7 @@ func TestBatchBecomesItsMessages(t *testing.T) {
 	})
 }
 
-func TestMessageTooLargeIsRefusedBeforeAndAfterItLeavesTheClient(t *testing.T) {
+func TestSend_RejectsOversizedMessage(t *testing.T) {
 	bubble(t, servicebus.Options{MaxMessageSize: 10_000}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
@@ -205,7 +205,7 @@ func TestMessageTooLargeIsRefusedBeforeAndAfterItLeavesTheClient(t *testing.T) {
 	})
 }
 
-func TestPropertiesTooLargeAreRefused(t *testing.T) {
+func TestProperties_EnforcesSizeLimit(t *testing.T) {
 	bubble(t, servicebus.Options{AcceptAnyProperty: true}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
@@ -218,14 +218,14 @@ func TestPropertiesTooLargeAreRefused(t *testing.T) {
 		got := take(t, r, 1)[0]
 		err = r.DeadLetterMessage(within(t, 2*time.Second), got, &azservicebus.DeadLetterOptions{ErrorDescription: text(string(make([]byte, 2000)))})
 		require.Error(t, err)
-		require.Equal(t, 1, w.counts().Locked, "a refused settlement leaves the lock as it was")
+		require.Equal(t, 1, w.counts().Locked, "a rejected settlement keeps the lock")
 		again := &azservicebus.ReceivedMessage{LockToken: got.LockToken}
 		require.NoError(t, r.DeadLetterMessage(within(t, 2*time.Second), again, &azservicebus.DeadLetterOptions{Reason: text("bare")}))
 	})
 }
 
-func TestFullQueueRefusesAndItsDeadLettersCount(t *testing.T) {
-	bubble(t, with(func(q *servicebus.Queue) { q.MaxSize = 20_000 }), func(t *testing.T, w *env) {
+func TestQuota_IncludesDeadLetters(t *testing.T) {
+	bubble(t, withQueue(func(q *servicebus.Queue) { q.MaxSize = 20_000 }), func(t *testing.T, w *env) {
 		w.send(message("m1", string(make([]byte, 15_000))))
 		r := w.receiver()
 		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), take(t, r, 1)[0], nil))
@@ -242,7 +242,7 @@ func TestFullQueueRefusesAndItsDeadLettersCount(t *testing.T) {
 	})
 }
 
-func TestMalformedMessagesAreRefused(t *testing.T) {
+func TestSendEncoded_RejectsInvalidInput(t *testing.T) {
 	b, err := servicebus.New(servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{orders()}}})
 	require.NoError(t, err)
 	defer b.Close()
@@ -256,5 +256,5 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 	_, err = b.Send("orders", amqp.Message{BodyKind: amqp.BodyValue, Value: 1})
 	require.ErrorContains(t, err, "not an AMQP value")
 	_, err = b.SendEncoded("orders", nil)
-	require.NoError(t, err, "an empty message is one")
+	require.NoError(t, err, "an empty message is valid")
 }

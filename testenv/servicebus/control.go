@@ -7,7 +7,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// SetStatus lets a queue be used, or not. Links that it no longer allows are detached with
+// SetStatus enables or disables a queue. Links that the new status forbids are detached with
 // com.microsoft:entity-disabled.
 func (b *Broker) SetStatus(queue string, st Status) error {
 	s, err := b.find(queue)
@@ -28,8 +28,8 @@ func (b *Broker) SetStatus(queue string, st Status) error {
 	return nil
 }
 
-// SetRights limits what tokens allow on a queue. Links that it no longer allows are detached with
-// amqp:unauthorized-access.
+// SetRights limits the rights that any token grants on a queue. Links that lose their authorization
+// are detached with amqp:unauthorized-access.
 func (b *Broker) SetRights(queue string, r Rights) error {
 	s, err := b.find(queue)
 	if err != nil {
@@ -64,9 +64,8 @@ func (b *Broker) linksOf(e *entity, f func(*amqp.Link, *node) bool) []*amqp.Link
 	return ls
 }
 
-// EndSessionLock lets the lock of a session end now, as if it had not been renewed in time: its
-// holder is detached with com.microsoft:session-lock-lost. It fails when nobody has locked the
-// session.
+// EndSessionLock expires a session lock immediately. The holder is detached with
+// com.microsoft:session-lock-lost. It returns an error if the session is not locked.
 func (b *Broker) EndSessionLock(path, session string) error {
 	s, err := b.find(path)
 	if err != nil {
@@ -82,22 +81,22 @@ func (b *Broker) EndSessionLock(path, session string) error {
 		return fmt.Errorf("servicebus: session %q of %s is not locked", session, s.path)
 	}
 
-	s.sessions.byID[session].fallDueLocked(now)
+	s.sessions.byID[session].onDeadlineLocked(now)
 	return nil
 }
 
-// LinkKind selects links by what a client uses them for.
+// LinkKind selects links by role.
 type LinkKind int
 
-// The kinds of links.
+// Link kinds.
 const (
 	Receivers LinkKind = iota
 	Senders
 	ManagementLinks
 )
 
-// Detach detaches the links of a kind at a path, with an error condition such as
-// "amqp:link:detach-forced", and returns how many they were.
+// Detach detaches the links of the given kind at path with an error condition such as
+// "amqp:link:detach-forced". It returns the number of links detached.
 func (b *Broker) Detach(path string, kind LinkKind, condition string) (int, error) {
 	s, err := b.find(path)
 	if err != nil {
@@ -146,14 +145,14 @@ func (b *Broker) CloseConnections(condition string) {
 	}
 }
 
-// DropConnections cuts every connection without a word.
+// DropConnections closes every connection without sending a close frame.
 func (b *Broker) DropConnections() {
 	for _, p := range b.connections() {
 		p.conn.Drop()
 	}
 }
 
-// EndSessions ends every session that has a link at a path, with an error condition.
+// EndSessions ends every AMQP session that has a link at path, with an error condition.
 func (b *Broker) EndSessions(path, condition string) error {
 	s, err := b.find(path)
 	if err != nil {
@@ -165,8 +164,8 @@ func (b *Broker) EndSessions(path, condition string) error {
 	return nil
 }
 
-// SetMute makes every connection, the ones to come included, keep back what it would send. What was
-// kept back is sent when they speak again.
+// SetMute makes current and future connections buffer outgoing frames. The frames are sent when the
+// mode is reset to [Speaking].
 func (b *Broker) SetMute(m amqp.Mute) {
 	b.mu.Lock()
 	b.mute = m
@@ -176,7 +175,7 @@ func (b *Broker) SetMute(m amqp.Mute) {
 	}
 }
 
-// GrantCredit gives every sender of a queue so much credit, for brokers that withhold it.
+// GrantCredit gives n link credits to every sender on a queue. See [Options.WithholdCredit].
 func (b *Broker) GrantCredit(queue string, n int) error {
 	s, err := b.find(queue)
 	if err != nil {

@@ -24,7 +24,7 @@ func requireCondition(t *testing.T, want string, err error) {
 	require.Equal(t, goamqp.ErrCond(want), e.Condition)
 }
 
-func TestDisabledQueueRefusesUntilItIsEnabledAgain(t *testing.T) {
+func TestSetStatus_DisablesAndEnables(t *testing.T) {
 	const disabled = "com.microsoft:entity-disabled"
 	for name, tt := range map[string]struct {
 		status          servicebus.Status
@@ -69,7 +69,7 @@ func TestDisabledQueueRefusesUntilItIsEnabledAgain(t *testing.T) {
 	}
 }
 
-func TestReceiverIsDetachedWithAnyCondition(t *testing.T) {
+func TestDetach_ReceiverReattaches(t *testing.T) {
 	for _, condition := range []string{"amqp:link:detach-forced", "amqp:link:transfer-limit-exceeded", "some:other"} {
 		t.Run(condition, func(t *testing.T) {
 			bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
@@ -81,7 +81,7 @@ func TestReceiverIsDetachedWithAnyCondition(t *testing.T) {
 				require.Equal(t, 1, n)
 				ms, err := r.ReceiveMessages(within(t, time.Second), 1, nil)
 				require.NoError(t, err)
-				require.Empty(t, ms, "the client library reports nothing and attaches anew")
+				require.Empty(t, ms, "the SDK reattaches without reporting an error")
 				w.send(message("m1", "{}"))
 				require.Len(t, take(t, r, 1), 1)
 			})
@@ -89,7 +89,7 @@ func TestReceiverIsDetachedWithAnyCondition(t *testing.T) {
 	}
 }
 
-func TestDetachWithServerBusyWedgesTheClient(t *testing.T) {
+func TestDetach_ServerBusyWedgesSDK(t *testing.T) {
 	w := open(t, servicebus.Options{})
 	w.client = w.dial()
 	r := w.receiver()
@@ -108,10 +108,10 @@ func TestDetachWithServerBusyWedgesTheClient(t *testing.T) {
 	}
 
 	_ = r.Close(within(t, time.Minute)) // reports the detachment
-	require.Len(t, take(t, w.receiver(), 1), 1, "a new receiver helps")
+	require.Len(t, take(t, w.receiver(), 1), 1, "a new receiver recovers")
 }
 
-func TestSendersAndManagementLinksAreDetached(t *testing.T) {
+func TestDetach_SenderAndManagementLinks(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
@@ -133,16 +133,16 @@ func TestSendersAndManagementLinksAreDetached(t *testing.T) {
 	})
 }
 
-func TestConnectionsAreEndedInEveryWay(t *testing.T) {
+func TestLock_SurvivesConnectionLoss(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *env){
 		"closed":        func(_ *testing.T, w *env) { w.CloseConnections("amqp:connection:forced") },
-		"cut":           func(_ *testing.T, w *env) { w.DropConnections() },
+		"dropped":       func(_ *testing.T, w *env) { w.DropConnections() },
 		"session ended": func(t *testing.T, w *env) { require.NoError(t, w.EndSessions("orders", "amqp:internal-error")) },
 	} {
-		for _, door := range []string{"in memory", "over a socket"} {
-			t.Run(name+" "+door, func(t *testing.T) {
+		for _, transport := range []string{"in memory", "over a socket"} {
+			t.Run(name+" "+transport, func(t *testing.T) {
 				w := open(t, servicebus.Options{})
-				if door == "in memory" {
+				if transport == "in memory" {
 					w.client = w.dial()
 				} else {
 					w.client = w.dialSocket()
@@ -162,8 +162,8 @@ func TestConnectionsAreEndedInEveryWay(t *testing.T) {
 	}
 }
 
-func TestMuteBroker(t *testing.T) {
-	t.Run("without frames", func(t *testing.T) {
+func TestSetMute_WithholdsFrames(t *testing.T) {
+	t.Run("MuteFrames", func(t *testing.T) {
 		bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 			w.send(message("m1", "{}"))
 			r := w.receiver()
@@ -172,10 +172,10 @@ func TestMuteBroker(t *testing.T) {
 			begin := time.Now()
 			require.ErrorIs(t, r.CompleteMessage(within(t, 3*time.Second), m, nil), context.DeadlineExceeded)
 			require.Equal(t, 3*time.Second, time.Since(begin))
-			require.Zero(t, w.counts(), "it was completed, and the client does not know")
+			require.Zero(t, w.counts(), "the message was completed although the client timed out")
 
-			// Shorter than the five minutes after which the client would wait for its token,
-			// holding a mutex.
+			// Stay under five minutes, when the SDK would hold a mutex while it waits for a token
+			// refresh.
 			_, err := r.ReceiveMessages(within(t, 3*time.Minute), 1, nil)
 			require.ErrorIs(t, err, context.DeadlineExceeded, "the connection is kept alive")
 			w.SetMute(amqp.Speaking)
@@ -184,7 +184,7 @@ func TestMuteBroker(t *testing.T) {
 		})
 	})
 
-	t.Run("without a byte", func(t *testing.T) {
+	t.Run("MuteAll", func(t *testing.T) {
 		bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 			r := w.receiver()
 			_, err := r.ReceiveMessages(within(t, time.Second), 1, nil)
@@ -199,7 +199,7 @@ func TestMuteBroker(t *testing.T) {
 	})
 }
 
-func TestIdleLinkIsDetached(t *testing.T) {
+func TestLink_DetachesWhenIdle(t *testing.T) {
 	bubble(t, servicebus.Options{IdleLinkTimeout: 10 * time.Minute}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		r := w.receiver()
@@ -227,7 +227,7 @@ func TestIdleLinkIsDetached(t *testing.T) {
 	})
 }
 
-func TestSlowBrokerWithholdsCredit(t *testing.T) {
+func TestGrantCredit_UnblocksSender(t *testing.T) {
 	bubble(t, servicebus.Options{WithholdCredit: true}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
@@ -238,7 +238,7 @@ func TestSlowBrokerWithholdsCredit(t *testing.T) {
 	})
 }
 
-func TestRepeatedAnswersDoNotDisturbTheClient(t *testing.T) {
+func TestSettle_SDKToleratesRepeatedResponses(t *testing.T) {
 	bubble(t, servicebus.Options{RepeatAnswers: true}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"), message("m2", "{}"))
 		r := w.receiver()
@@ -249,7 +249,7 @@ func TestRepeatedAnswersDoNotDisturbTheClient(t *testing.T) {
 	})
 }
 
-func TestUnknownPathsAreErrors(t *testing.T) {
+func TestBroker_RejectsUnknownPaths(t *testing.T) {
 	w := open(t, servicebus.Options{})
 	_, err := w.Counts("nowhere")
 	require.ErrorContains(t, err, "nowhere")
@@ -265,7 +265,7 @@ func TestUnknownPathsAreErrors(t *testing.T) {
 	require.Error(t, w.GrantCredit("nowhere", 1))
 }
 
-func TestSnapshotShowsEverythingOfAMessage(t *testing.T) {
+func TestMessages_ReturnsSnapshots(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "one"), message("m2", "two"))
 		r := w.receiver()
@@ -287,7 +287,7 @@ func TestSnapshotShowsEverythingOfAMessage(t *testing.T) {
 	})
 }
 
-func TestHTTPHandler(t *testing.T) {
+func TestHandler_HealthAndCounts(t *testing.T) {
 	w := open(t, servicebus.Options{})
 	_, err := w.Send("orders", amqp.Message{})
 	require.NoError(t, err)
@@ -306,7 +306,7 @@ func TestHTTPHandler(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, get("/health").Code)
 }
 
-func TestClosedBrokerTakesNobodyIn(t *testing.T) {
+func TestClose_RejectsNewConnections(t *testing.T) {
 	w := start(t, servicebus.Options{})
 	addr := w.listen()
 	require.NotEmpty(t, addr)

@@ -1,60 +1,69 @@
-// Package servicebus is an Azure Service Bus in process: queues, topics with subscriptions, and
-// their dead-letter queues, spoken to over AMQP 1.0 by the unmodified client libraries.
+// Package servicebus is an in-process Azure Service Bus emulator. It serves queues, topics,
+// subscriptions and dead-letter queues to unmodified SDKs over AMQP 1.0.
 //
-// They are azservicebus, and the clients for JavaScript, Python and Java: make clients runs small
-// programs on each. Where clients read the protocol differently, a comment says who needs what.
+// It supports azservicebus and the JavaScript, Python and Java SDKs; "make clients" runs checks
+// with the last three.
 //
-// A [Broker] has two doors with the same code behind them. [Broker.Serve] listens on a socket, for
-// clients whose connection string says UseDevelopmentEmulator=true. [Broker.Dial] gives one end of
-// an in-memory connection, for a client's NewWebSocketConn; with it everything runs inside
-// testing/synctest bubbles, where a lock of five minutes costs nothing. [Broker.Close] ends every
-// goroutine the broker started and waits for it.
+// # Connecting
 //
-// The broker is stricter than the official emulator. Settling or renewing after the lock has ended
-// fails with com.microsoft:message-lock-lost. A lock ends without a word to the client. Tokens are
-// verified, and without one, or a key shown by SASL PLAIN, no link is attached. Sizes and quotas
-// are enforced. Messages pass byte for byte: the sections that a sender wrote are stored as they
-// came, in any order, and only the header, the broker's annotations and the properties that a
-// settlement asks to modify are written anew. A message that was sent without a message id gets
-// one, as in the service.
+// [Broker.Serve] listens on a socket, for clients whose connection string has
+// UseDevelopmentEmulator=true. [Broker.Dial] returns an in-memory connection for a client's
+// NewWebSocketConn option. It works inside a testing/synctest bubble, where a five-minute lock
+// expires without a real wait. [Broker.Close] stops the broker's goroutines and waits for them.
 //
-// In a bubble, time stands still while a goroutine waits for a mutex, and the client library holds
-// mutexes while it waits for the broker in these operations: connecting, putting tokens (again
-// every five minutes), attaching links and closing them. Where two goroutines use one client at
-// that moment, a delayed or missing answer to one of them stops the bubble for ever. Delay or
-// silence those operations only where one goroutine uses the client, or give each its own client.
-// Answers to sends, settlements, renewals and deliveries may come late or never.
+// # Behaviour
 //
-// A topic gives each of its subscriptions a copy of every message. A subscription is a queue in
-// everything but its name, "topic/Subscriptions/name": locks, delivery counts, dead letters,
-// faults, history and the methods of Broker are the same.
+// The broker is stricter than the official emulator. Message locks expire without notice, and
+// settling or renewing afterwards fails with com.microsoft:message-lock-lost. Attaching a link
+// requires a valid token or SASL PLAIN key. Size limits and quotas are enforced.
 //
-// Rules select what a subscription gets; [Rule] and [Filter] say how, and what SQL cannot be
-// evaluated makes [New] fail.
+// Message sections are accepted in any order and stored byte for byte. Only the header, the
+// broker's annotations and properties modified by a settlement are re-encoded. As in Azure, a
+// message sent without a message ID is assigned one.
 //
-// In a queue or a subscription that requires sessions only the receiver that has locked a session
-// gets its messages, in order. A lock that is not renewed ends: the link is detached with
-// com.microsoft:session-lock-lost, and what its receiver had counts as delivered. A receiver that
-// goes away, by whatever way, gives its session up, and nothing is counted.
+// A topic copies each message to its subscriptions. A subscription is addressed as
+// "topic/Subscriptions/name" and otherwise behaves like a queue: locks, delivery counts, dead
+// letters, faults, history and Broker methods are the same.
 //
-// [Broker.Handler] speaks the administration API of Azure over HTTP, for queues, topics,
-// subscriptions and rules, and serves AMQP over WebSockets.
+// Rules select the messages that a subscription receives; see [Rule] and [Filter]. [New] rejects
+// unsupported SQL expressions.
 //
-// What it does not have, it refuses loudly: transactions, transfer dead-letter queues, management
-// operations that it does not know, and TLS or HTTP on the AMQP port. Each is an error to the client, an
-// event history.Refused, and an entry of [Broker.Refusals], so that a test environment can fail the
-// test that asked for it.
+// If an entity requires sessions, only the receiver that holds a session lock gets that session's
+// messages, in order. When the lock expires, the link is detached with
+// com.microsoft:session-lock-lost and the delivery counts of its unsettled messages increase. A
+// receiver that closes or disconnects releases its session without increasing them.
 //
-// Faults are asked of the plan before and after the effect of these operations of package history;
-// the key is the MessageId unless said otherwise, and the entity is the path of the queue, topic or
-// subscription. Connect (no key) and PutToken, Attach, Peek (key: the entity's path); Send,
-// Schedule, CancelScheduled, Lock, Take, Renew, Complete, Abandon, DeadLetter, Defer, Release,
-// ReceiveDeferred; ManageRules (key: the rule's name); RenewSession, GetSessionState,
-// SetSessionState (key: the session id), ListSessions. Attach is the point at which a session is
-// accepted. Each kind of action but Lag can be carried out. Refuse rejects a transfer or a
-// settlement with the Condition, or answers a management or $cbs request with the Status; where
-// there is no answer to refuse with, it detaches the link (Lock, Take) or cuts the connection
-// (Connect). Silence before Lock uses up one credit and delivers nothing; after Lock the message is
-// locked and never arrives. Waiting never holds up another operation, but messages sent over one
-// link keep their order, and so do the messages of one session.
+// [Broker.Handler] serves AMQP over WebSockets and Azure's HTTP administration API for queues,
+// topics, subscriptions and rules.
+//
+// # Unsupported features
+//
+// The broker rejects transactions, transfer dead-letter queues, unknown management operations, and
+// TLS or HTTP on the AMQP port. Each attempt returns an error to the client, records a
+// history.Refused event and is added to [Broker.Refusals], so a test environment can fail the test.
+//
+// # Fault injection
+//
+// The fault plan is consulted before and after each of the following operations, named in package
+// history. The fault point's entity is the path of the queue, topic or subscription. Its key is:
+//
+//   - the MessageId for Send, Schedule, CancelScheduled, Lock, Take, Renew, Complete, Abandon,
+//     DeadLetter, Defer, Release and ReceiveDeferred;
+//   - the entity path for PutToken, Peek and Attach, which includes accepting a session;
+//   - the rule name for ManageRules;
+//   - the session ID for RenewSession, GetSessionState and SetSessionState;
+//   - empty for Connect and ListSessions.
+//
+// Every action kind except Lag is supported. Refuse rejects a transfer or settlement with the
+// action's Condition, and a management or $cbs request with its Status. For operations without a
+// response, it detaches the link (Lock, Take) or drops the connection (Connect). Silence before
+// Lock consumes one credit and delivers nothing; after Lock, the message is locked but never
+// arrives. A delay does not block other operations, except to keep the order of messages on one
+// sender link or in one session.
+//
+// In a synctest bubble, time does not advance while a goroutine waits for a mutex. The SDK holds
+// mutexes while it connects, puts tokens (repeated every five minutes), and attaches or closes
+// links. If two goroutines share a client, delaying or silencing one of these operations can hang
+// the bubble, so give each goroutine its own client. Sends, settlements, renewals and deliveries
+// are safe to delay or silence.
 package servicebus

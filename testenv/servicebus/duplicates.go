@@ -4,14 +4,14 @@ import (
 	"time"
 )
 
-// A duplicates remembers message ids for a window of time.
+// duplicates tracks the message IDs seen within the duplicate detection window.
 type duplicates struct {
 	window time.Duration
-	seen   map[string]time.Time // by id: when it is forgotten
-	order  []string             // by age
+	seen   map[string]time.Time // expiry by ID
+	order  []string             // oldest first
 }
 
-// repeated reports whether the id was seen within the window, and remembers it if not.
+// repeated reports whether id was seen within the window, and records it if not.
 func (d *duplicates) repeated(id string, now time.Time) bool {
 	for len(d.order) > 0 && !d.seen[d.order[0]].After(now) {
 		delete(d.seen, d.order[0])

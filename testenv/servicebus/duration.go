@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// parseDuration reads a duration of ISO 8601 as far as it has a fixed length: PnDTnHnMnS, with a
-// fraction only of seconds. Weeks may stand alone: PnW. Years and months are refused, because their
-// length is not fixed.
+// parseDuration parses an ISO 8601 duration of the form PnDTnHnMnS or PnW. Only seconds may have a
+// fraction. Years and months are rejected because their length varies.
 func parseDuration(s string) (time.Duration, error) {
 	rest, ok := strings.CutPrefix(s, "P")
 	if !ok || rest == "" || strings.HasSuffix(rest, "T") {
@@ -31,7 +30,7 @@ func parseDuration(s string) (time.Duration, error) {
 	return total, nil
 }
 
-// parseUnits reads numbers that are followed by units, which must come in the order given.
+// parseUnits parses number-unit pairs. The units must appear in the given order.
 func parseUnits(s, units string) (time.Duration, error) {
 	length := map[byte]time.Duration{
 		'W': 7 * 24 * time.Hour,
@@ -44,7 +43,7 @@ func parseUnits(s, units string) (time.Duration, error) {
 	for s != "" {
 		i := strings.IndexAny(s, units)
 		if i < 1 {
-			return 0, fmt.Errorf("%q is not a number and one of the units %s in order", s, units)
+			return 0, fmt.Errorf("%q must be a number followed by one of the units %s, in that order", s, units)
 		}
 
 		n, err := strconv.ParseFloat(s[:i], 64)

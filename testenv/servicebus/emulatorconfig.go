@@ -41,7 +41,7 @@ func ReadConfigLenient(r io.Reader, warn func(warning string)) (Config, error) {
 	p := &configReader{warn: warn}
 	c := p.file(object{path: "", v: p.asObject("the file", file)})
 	if len(p.errs) > 0 {
-		return Config{}, fmt.Errorf("servicebus: the emulator configuration has faults:\n%w", errors.Join(p.errs...))
+		return Config{}, fmt.Errorf("servicebus: invalid emulator configuration:\n%w", errors.Join(p.errs...))
 	}
 	return c.withDefaults(), nil
 }
@@ -49,19 +49,19 @@ func ReadConfigLenient(r io.Reader, warn func(warning string)) (Config, error) {
 // emulatorWindow is the official emulator's default of DuplicateDetectionHistoryTimeWindow.
 const emulatorWindow = 20 * time.Second
 
-// limits are the shortest and the longest duration that the official emulator allows.
+// limits is the range of durations that the official emulator allows.
 type limits struct{ min, max time.Duration }
 
-// maxEntities is how many queues and topics the official emulator takes.
+// maxEntities is the official emulator's limit on queues and topics combined.
 const maxEntities = 50
 
-// A configReader collects faults.
+// A configReader parses the configuration and collects its errors.
 type configReader struct {
 	errs []error
 	warn func(string) // nil makes warnings errors
 }
 
-// An object is a JSON object at a place in the file.
+// An object is a JSON object and its path in the file.
 type object struct {
 	path string
 	v    map[string]any
@@ -69,14 +69,14 @@ type object struct {
 
 func (o object) at(key string) string { return strings.TrimPrefix(o.path+"."+key, ".") }
 
-func (p *configReader) fault(path, format string, args ...any) {
+func (p *configReader) errorf(path, format string, args ...any) {
 	p.errs = append(p.errs, fmt.Errorf("%s: %s", path, fmt.Sprintf(format, args...)))
 }
 
 // warning reports a problem that does not prevent this broker from starting.
 func (p *configReader) warning(path, format string, args ...any) {
 	if p.warn == nil {
-		p.fault(path, format, args...)
+		p.errorf(path, format, args...)
 		return
 	}
 	p.warn(path + ": " + fmt.Sprintf(format, args...))
@@ -85,7 +85,7 @@ func (p *configReader) warning(path, format string, args ...any) {
 func (p *configReader) asObject(path string, v any) map[string]any {
 	m, ok := v.(map[string]any)
 	if !ok && v != nil {
-		p.fault(path, "must be an object")
+		p.errorf(path, "must be an object")
 	}
 	return m
 }
@@ -93,7 +93,7 @@ func (p *configReader) asObject(path string, v any) map[string]any {
 func (p *configReader) sub(o object, key string) object {
 	v, ok := o.v[key]
 	if !ok {
-		p.fault(o.at(key), "is missing")
+		p.errorf(o.at(key), "is missing")
 	}
 	return object{path: o.at(key), v: p.asObject(o.at(key), v)}
 }
@@ -107,7 +107,7 @@ func (p *configReader) objects(o object, key string) []object {
 
 	list, ok := v.([]any)
 	if !ok {
-		p.fault(o.at(key), "must be an array")
+		p.errorf(o.at(key), "must be an array")
 		return nil
 	}
 
@@ -126,9 +126,9 @@ func (p *configReader) known(o object, keys ...string) {
 		i := slices.IndexFunc(keys, func(key string) bool { return strings.EqualFold(key, k) })
 		switch {
 		case i < 0:
-			p.warning(o.at(k), "is not known; known here: %s", strings.Join(keys, ", "))
+			p.warning(o.at(k), "unknown member; expected one of: %s", strings.Join(keys, ", "))
 		case k != keys[i] && o.v[keys[i]] != nil:
-			p.fault(o.at(k), "duplicates %s", keys[i])
+			p.errorf(o.at(k), "duplicates %s", keys[i])
 		default:
 			o.v[keys[i]] = o.v[k]
 		}
@@ -141,7 +141,7 @@ func (p *configReader) file(root object) Config {
 	p.known(user, "Namespaces", "Logging")
 	spaces := p.objects(user, "Namespaces")
 	if len(spaces) != 1 {
-		p.fault(user.at("Namespaces"), "must have exactly one element")
+		p.errorf(user.at("Namespaces"), "must have exactly one element")
 		return Config{}
 	}
 
@@ -157,11 +157,11 @@ func (p *configReader) file(root object) Config {
 	return c
 }
 
-// entities reads the queues and topics, whose names are not to be used twice.
+// entities reads the queues and topics, whose names must be unique.
 func (p *configReader) entities(ns object, c *Config) {
 	queues, topics := p.objects(ns, "Queues"), p.objects(ns, "Topics")
 	if n := len(queues) + len(topics); n > maxEntities {
-		p.warning(ns.at("Queues"), "has %d queues, and there are %d topics; the official emulator takes %d together",
+		p.warning(ns.at("Queues"), "has %d queues and %d topics; the official emulator allows %d in total",
 			len(queues), len(topics), maxEntities)
 	}
 
@@ -183,8 +183,8 @@ func (p *configReader) entities(ns object, c *Config) {
 func (p *configReader) targets(ns object, c Config) {
 	known := c.targets()
 	check := func(at string, q Queue) {
-		for _, f := range q.forwardFaults(known) {
-			p.fault(at+".Properties", "%s", f)
+		for _, f := range q.forwardProblems(known) {
+			p.errorf(at+".Properties", "%s", f)
 		}
 	}
 
@@ -201,13 +201,13 @@ func (p *configReader) targets(ns object, c Config) {
 
 // unique reports a duplicate name.
 func (p *configReader) unique(seen map[string]bool, o object, name string) {
-	if seen[lower(name)] {
-		p.fault(o.at("Name"), "%q is used twice (names do not depend on case)", name)
+	if seen[normalizePath(name)] {
+		p.errorf(o.at("Name"), "duplicate name %q (names are case-insensitive)", name)
 	}
-	seen[lower(name)] = true
+	seen[normalizePath(name)] = true
 }
 
-// properties returns the object of that name, which may be missing, with only known keys.
+// properties returns o's optional Properties object and checks its keys.
 func (p *configReader) properties(o object, known ...string) object {
 	props := object{path: o.at("Properties"), v: p.asObject(o.at("Properties"), o.v["Properties"])}
 	p.known(props, known...)
@@ -229,16 +229,16 @@ func (p *configReader) queue(o object) Queue {
 func (p *configReader) name(o object) string {
 	name := p.text(o, "Name")
 	if !validName(name) {
-		p.fault(o.at("Name"), "%q: %s", name, nameRule)
+		p.errorf(o.at("Name"), "%q: %s", name, nameRule)
 	}
 	return name
 }
 
-// receivable reads what queues and subscriptions have in common.
+// receivable reads the settings common to queues and subscriptions.
 func (p *configReader) receivable(props object) Queue {
 	q := Queue{
 		DeadLetteringOnMessageExpiration: p.flag(props, "DeadLetteringOnMessageExpiration"),
-		DefaultMessageTimeToLive:         p.life(props),
+		DefaultMessageTimeToLive:         p.timeToLive(props),
 		LockDuration:                     p.duration(props, "LockDuration", time.Minute, limits{5 * time.Second, maxLockDuration}),
 		MaxDeliveryCount:                 p.count(props, "MaxDeliveryCount", 10, 10),
 		RequiresSession:                  p.flag(props, "RequiresSession"),
@@ -248,7 +248,7 @@ func (p *configReader) receivable(props object) Queue {
 	return q
 }
 
-func (p *configReader) life(props object) time.Duration {
+func (p *configReader) timeToLive(props object) time.Duration {
 	return p.duration(props, "DefaultMessageTimeToLive", time.Hour, limits{5 * time.Minute, time.Hour})
 }
 

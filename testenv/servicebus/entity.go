@@ -8,10 +8,10 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// Status says what a queue lets happen, in the words of the service.
+// Status is an entity's status, named as in Azure.
 type Status int
 
-// The statuses of a queue.
+// Entity statuses.
 const (
 	Active Status = iota
 	Disabled
@@ -21,7 +21,7 @@ const (
 
 const deadLetterSuffix = "/$DeadLetterQueue"
 
-// A kind is what an entity is to clients.
+// A kind is an entity type.
 type kind int
 
 const (
@@ -32,18 +32,17 @@ const (
 
 func (k kind) String() string { return [...]string{"Queue", "Topic", "Subscription"}[k] }
 
-// An entity is a queue, a subscription or a topic: a log of messages, and the log of its dead
-// letters. A message that is scheduled waits in the log of the entity to which it was sent. When it
-// arrives, a queue makes it available, and a topic keeps nothing: each subscription gets a copy of
-// its own.
+// An entity is a queue, subscription or topic, with one store for messages and one for dead
+// letters. A scheduled message waits in the entity to which it was sent. When it is due, a queue
+// makes it available, while a topic copies it to its subscriptions and keeps nothing.
 type entity struct {
 	*namespace
 	broker *Broker
 	kind   kind
-	cfg    Queue // its name is the entity's path
+	cfg    Queue // cfg.Name is the entity path
 
-	// created, updated and accessed are when the entity was made, last changed and last attached
-	// to, and details the settings as an administration client has written them, by name.
+	// accessed is the time of the last attach. details holds the raw settings written by an
+	// administration client, by name.
 	created, updated, accessed time.Time
 	details                    map[string]string
 
@@ -55,9 +54,9 @@ type entity struct {
 	locks      map[amqp.UUID]*message
 	duplicates duplicates
 
-	topic         *entity   // of a subscription
-	rules         rules     // of a subscription
-	subscriptions []*entity // of a topic, in the order of their making
+	topic         *entity   // subscriptions only
+	rules         rules     // subscriptions only
+	subscriptions []*entity // topics only, in creation order
 }
 
 func newEntity(b *Broker, k kind, cfg Queue) *entity {
@@ -73,4 +72,4 @@ func newEntity(b *Broker, k kind, cfg Queue) *entity {
 	return e
 }
 
-func lower(path string) string { return strings.ToLower(strings.Trim(path, "/")) }
+func normalizePath(path string) string { return strings.ToLower(strings.Trim(path, "/")) }

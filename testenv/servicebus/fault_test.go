@@ -20,7 +20,7 @@ func faulty(rules ...*fault.Rule) servicebus.Options {
 	return servicebus.Options{Faults: fault.Script(rules...)}
 }
 
-func TestFaultsAtASettlement(t *testing.T) {
+func TestFault_Settlement(t *testing.T) {
 	for name, tt := range map[string]struct {
 		rule      *fault.Rule
 		completed bool
@@ -30,20 +30,20 @@ func TestFaultsAtASettlement(t *testing.T) {
 		"silence after":  {fault.On(history.Complete).After(fault.Action{Kind: fault.Silence}), true, deadline},
 		"drop before":    {fault.On(history.Complete).Before(fault.DropReply()), false, deadline},
 		"drop after":     {fault.On(history.Complete).After(fault.DropReply()), true, deadline},
-		"refused before": {fault.On(history.Complete).Before(fault.Reject("amqp:not-allowed")), false, func(t *testing.T, err error) {
+		"rejected before": {fault.On(history.Complete).Before(fault.Reject("amqp:not-allowed")), false, func(t *testing.T, err error) {
 			requireCondition(t, "amqp:not-allowed", err)
 		}},
-		"refused after": {fault.On(history.Complete).After(fault.Reject("com.microsoft:message-lock-lost")), true, func(t *testing.T, err error) {
+		"rejected after": {fault.On(history.Complete).After(fault.Reject("com.microsoft:message-lock-lost")), true, func(t *testing.T, err error) {
 			requireCode(t, azservicebus.CodeLockLost, err)
 		}},
-		"session ended after":    {fault.On(history.Complete).After(fault.Action{Kind: fault.EndSession}), true, deadline},
-		"connection closed":      {fault.On(history.Complete).After(fault.Action{Kind: fault.CloseConnection}), true, deadline},
-		"garbage":                {fault.On(history.Complete).Before(fault.Action{Kind: fault.Garble}), false, deadline},
-		"detached before":        {fault.On(history.Complete).Before(fault.DetachLink("amqp:link:detach-forced")), true, func(t *testing.T, err error) { require.NoError(t, err) }},
-		"detached after":         {fault.On(history.Complete).After(fault.DetachLink("amqp:link:detach-forced")), true, func(t *testing.T, err error) { requireCode(t, azservicebus.CodeLockLost, err) }},
-		"only a delay":           {fault.On(history.Complete).After(fault.Wait(time.Second)), true, func(t *testing.T, err error) { require.NoError(t, err) }},
-		"for another message":    {fault.On(history.Complete).Key("m2").Before(fault.DropReply()), true, func(t *testing.T, err error) { require.NoError(t, err) }},
-		"at the second of these": {fault.On("servicebus.*").Key("m1").Nth(3).Before(fault.DropReply()), false, deadline},
+		"session ended after":      {fault.On(history.Complete).After(fault.Action{Kind: fault.EndSession}), true, deadline},
+		"connection closed":        {fault.On(history.Complete).After(fault.Action{Kind: fault.CloseConnection}), true, deadline},
+		"garbage":                  {fault.On(history.Complete).Before(fault.Action{Kind: fault.Garble}), false, deadline},
+		"detached before":          {fault.On(history.Complete).Before(fault.DetachLink("amqp:link:detach-forced")), true, func(t *testing.T, err error) { require.NoError(t, err) }},
+		"detached after":           {fault.On(history.Complete).After(fault.DetachLink("amqp:link:detach-forced")), true, func(t *testing.T, err error) { requireCode(t, azservicebus.CodeLockLost, err) }},
+		"only a delay":             {fault.On(history.Complete).After(fault.Wait(time.Second)), true, func(t *testing.T, err error) { require.NoError(t, err) }},
+		"for another message":      {fault.On(history.Complete).Key("m2").Before(fault.DropReply()), true, func(t *testing.T, err error) { require.NoError(t, err) }},
+		"third matching operation": {fault.On("servicebus.*").Key("m1").Nth(3).Before(fault.DropReply()), false, deadline},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, faulty(tt.rule), func(t *testing.T, w *env) {
@@ -59,16 +59,16 @@ func TestFaultsAtASettlement(t *testing.T) {
 
 func deadline(t *testing.T, err error) { require.ErrorIs(t, err, context.DeadlineExceeded) }
 
-func TestFaultsAtASend(t *testing.T) {
+func TestFault_Send(t *testing.T) {
 	for name, tt := range map[string]struct {
 		rule   *fault.Rule
 		copies int
 		fails  string
 	}{
-		"a lost answer makes a second copy": {fault.On(history.Send).After(fault.DropReply()), 2, ""},
-		"a lost request makes one":          {fault.On(history.Send).Before(fault.DropReply()), 1, ""},
-		"throttling is tried again":         {fault.On(history.Send).Before(fault.Reject("com.microsoft:server-busy")), 1, ""},
-		"a full queue is not":               {fault.On(history.Send).Before(fault.Reject("amqp:resource-limit-exceeded")), 0, "resource-limit-exceeded"},
+		"lost response duplicates the message": {fault.On(history.Send).After(fault.DropReply()), 2, ""},
+		"lost request is retried once":         {fault.On(history.Send).Before(fault.DropReply()), 1, ""},
+		"throttling is retried":                {fault.On(history.Send).Before(fault.Reject("com.microsoft:server-busy")), 1, ""},
+		"full queue is not retried":            {fault.On(history.Send).Before(fault.Reject("amqp:resource-limit-exceeded")), 0, "resource-limit-exceeded"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, faulty(tt.rule), func(t *testing.T, w *env) {
@@ -86,17 +86,17 @@ func TestFaultsAtASend(t *testing.T) {
 	}
 }
 
-func TestFaultsAtADelivery(t *testing.T) {
+func TestFault_Delivery(t *testing.T) {
 	for name, tt := range map[string]struct {
-		rule          *fault.Rule
-		active, holds int
+		rule           *fault.Rule
+		active, locked int
 	}{
 		"drop before":    {fault.On(history.Lock).Before(fault.DropReply()), 1, 0},
 		"drop after":     {fault.On(history.Lock).After(fault.DropReply()), 0, 1},
 		"detach before":  {fault.On(history.Lock).Before(fault.DetachLink("amqp:link:detach-forced")), 1, 0},
 		"silence before": {fault.On(history.Lock).Before(fault.Action{Kind: fault.Silence}), 1, 0},
 		"silence after":  {fault.On(history.Lock).After(fault.Action{Kind: fault.Silence}), 0, 1},
-		"refused":        {fault.On(history.Lock).Before(fault.Reject("amqp:internal-error")), 1, 0},
+		"rejected":       {fault.On(history.Lock).Before(fault.Reject("amqp:internal-error")), 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, faulty(tt.rule), func(t *testing.T, w *env) {
@@ -105,16 +105,16 @@ func TestFaultsAtADelivery(t *testing.T) {
 				require.NoError(t, r.IssueCredit(1))
 				w.send(message("m1", "{}"))
 				synctest.Wait()
-				require.Equal(t, []int{tt.active, tt.holds}, []int{w.counts().Active, w.counts().Locked})
+				require.Equal(t, []int{tt.active, tt.locked}, []int{w.counts().Active, w.counts().Locked})
 				time.Sleep(time.Minute)
-				want := uint32(1 + tt.holds)
+				want := uint32(1 + tt.locked)
 				require.Equal(t, want, take(t, w.receiver(), 1)[0].DeliveryCount)
 			})
 		})
 	}
 }
 
-func TestDelayedDeliveryArrivesLater(t *testing.T) {
+func TestFault_DelayedDelivery(t *testing.T) {
 	rule := fault.On(history.Lock).Before(fault.Wait(5 * time.Second))
 	late := fault.On(history.Lock).After(fault.Wait(7 * time.Second))
 	bubble(t, faulty(rule, late), func(t *testing.T, w *env) {
@@ -122,12 +122,12 @@ func TestDelayedDeliveryArrivesLater(t *testing.T) {
 		begin := time.Now()
 		m := take(t, w.receiver(), 1)[0]
 		require.Equal(t, 12*time.Second, time.Since(begin).Round(time.Second))
-		require.Equal(t, 53*time.Second, time.Until(*m.LockedUntil).Round(time.Second), "the lock has been ticking")
+		require.Equal(t, 53*time.Second, time.Until(*m.LockedUntil).Round(time.Second), "the delay uses up lock time")
 	})
 }
 
-func TestMessageThatExpiresOnItsWayIsNotDelivered(t *testing.T) {
-	o := with(func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = 10 * time.Second })
+func TestFault_MessageExpiresDuringDelay(t *testing.T) {
+	o := withQueue(func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = 10 * time.Second })
 	o.Faults = fault.Script(fault.On(history.Lock).Before(fault.Wait(20 * time.Second)))
 	bubble(t, o, func(t *testing.T, w *env) {
 		r := w.receiver()
@@ -140,7 +140,7 @@ func TestMessageThatExpiresOnItsWayIsNotDelivered(t *testing.T) {
 	})
 }
 
-func TestFaultsAtManagementRequests(t *testing.T) {
+func TestFault_ManagementRequests(t *testing.T) {
 	renew := func(w *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) error {
 		return r.RenewMessageLock(within(w.t, time.Minute), m, nil)
 	}
@@ -148,23 +148,23 @@ func TestFaultsAtManagementRequests(t *testing.T) {
 		return r.CompleteMessage(within(w.t, time.Minute), &azservicebus.ReceivedMessage{LockToken: m.LockToken}, nil)
 	}
 	for name, tt := range map[string]struct {
-		rule *fault.Rule
-		ask  func(*env, *azservicebus.Receiver, *azservicebus.ReceivedMessage) error
-		want func(*testing.T, error)
+		rule    *fault.Rule
+		request func(*env, *azservicebus.Receiver, *azservicebus.ReceivedMessage) error
+		want    func(*testing.T, error)
 	}{
-		"renewal answered 410": {fault.On(history.Renew).Before(fault.Action{Kind: fault.Refuse, Status: 410}), renew, func(t *testing.T, err error) { requireCode(t, azservicebus.CodeLockLost, err) }},
-		"renewal answered 503": {fault.On(history.Renew).Before(fault.Action{Kind: fault.Refuse, Status: 503}), renew, func(t *testing.T, err error) { require.NoError(t, err) }},
-		"renewal answered 503 for ever": {fault.On(history.Renew).Always().Before(fault.Action{Kind: fault.Refuse, Status: 503}), renew, func(t *testing.T, err error) {
+		"renewal returns 410":      {fault.On(history.Renew).Before(fault.Action{Kind: fault.Refuse, Status: 410}), renew, func(t *testing.T, err error) { requireCode(t, azservicebus.CodeLockLost, err) }},
+		"renewal returns 503 once": {fault.On(history.Renew).Before(fault.Action{Kind: fault.Refuse, Status: 503}), renew, func(t *testing.T, err error) { require.NoError(t, err) }},
+		"renewal always returns 503": {fault.On(history.Renew).Always().Before(fault.Action{Kind: fault.Refuse, Status: 503}), renew, func(t *testing.T, err error) {
 			require.ErrorContains(t, err, "503")
 		}},
-		"renewal not answered": {fault.On(history.Renew).Before(fault.Action{Kind: fault.Silence}), renew, deadline},
-		"completion answered 410 though it was done": {fault.On(history.Complete).After(fault.Action{Kind: fault.Refuse, Status: 410}), complete, func(t *testing.T, err error) {
+		"renewal gets no response": {fault.On(history.Renew).Before(fault.Action{Kind: fault.Silence}), renew, deadline},
+		"applied completion returns 410": {fault.On(history.Complete).After(fault.Action{Kind: fault.Refuse, Status: 410}), complete, func(t *testing.T, err error) {
 			requireCode(t, azservicebus.CodeLockLost, err)
 		}},
-		"completion answered with a condition": {fault.On(history.Complete).Before(fault.Reject("com.microsoft:message-lock-lost")), complete, func(t *testing.T, err error) {
+		"completion returns an error condition": {fault.On(history.Complete).Before(fault.Reject("com.microsoft:message-lock-lost")), complete, func(t *testing.T, err error) {
 			requireCode(t, azservicebus.CodeLockLost, err)
 		}},
-		"the second attempt after a lost answer": {fault.On(history.Complete).After(fault.DropReply()), complete, func(t *testing.T, err error) {
+		"retry after a lost response": {fault.On(history.Complete).After(fault.DropReply()), complete, func(t *testing.T, err error) {
 			requireCode(t, azservicebus.CodeLockLost, err)
 		}},
 	} {
@@ -172,13 +172,13 @@ func TestFaultsAtManagementRequests(t *testing.T) {
 			bubble(t, faulty(tt.rule), func(t *testing.T, w *env) {
 				w.send(message("m1", "{}"))
 				r := w.receiver()
-				tt.want(t, tt.ask(w, r, take(t, r, 1)[0]))
+				tt.want(t, tt.request(w, r, take(t, r, 1)[0]))
 			})
 		})
 	}
 }
 
-func TestFaultsAtPeekDeferScheduleAndReceiveDeferred(t *testing.T) {
+func TestFault_OtherOperations(t *testing.T) {
 	refuse := fault.Action{Kind: fault.Refuse, Status: 401}
 	o := faulty(fault.On(history.Peek).Before(refuse), fault.On(history.Schedule).Before(refuse), fault.On(history.ReceiveDeferred).Before(refuse),
 		fault.On(history.CancelScheduled).Before(refuse), fault.On(history.Defer).Before(fault.Reject("amqp:not-allowed")), fault.On(history.Abandon).Before(fault.Reject("amqp:not-allowed")),
@@ -207,21 +207,21 @@ func TestFaultsAtPeekDeferScheduleAndReceiveDeferred(t *testing.T) {
 	})
 }
 
-func TestFaultsAtConnectingAndAttaching(t *testing.T) {
+func TestFault_ConnectAndAttach(t *testing.T) {
 	for name, rules := range map[string][]*fault.Rule{
-		"connection cut":          {fault.On(history.Connect).Before(fault.DropReply())},
-		"connection cut later":    {fault.On(history.Connect).After(fault.DropReply())},
-		"connection closed":       {fault.On(history.Connect).After(fault.Action{Kind: fault.CloseConnection})},
-		"connection slow":         {fault.On(history.Connect).Before(fault.Wait(time.Second))},
-		"token refused once":      {fault.On(history.PutToken).Before(fault.Action{Kind: fault.Refuse, Status: 500})},
-		"token put, cut":          {fault.On(history.PutToken).After(fault.DropReply())},
-		"attach refused as busy":  {fault.On(history.Attach).Key("orders").Before(fault.Reject("com.microsoft:server-busy"))},
-		"attach, connection cut":  {fault.On(history.Attach).Key("orders").Before(fault.DropReply())},
-		"attached, cut":           {fault.On(history.Attach).Key("orders").After(fault.DropReply())},
-		"attach, session ended":   {fault.On(history.Attach).Key("orders").Before(fault.Action{Kind: fault.EndSession})},
-		"attach slow":             {fault.On(history.Attach).Always().Before(fault.Wait(time.Second))},
-		"attached, then detached": {fault.On(history.Attach).Key("orders").After(fault.DetachLink("amqp:link:detach-forced"))},
-		"connection garbled":      {fault.On(history.Connect).After(fault.Action{Kind: fault.Garble})},
+		"connection dropped":         {fault.On(history.Connect).Before(fault.DropReply())},
+		"connection dropped later":   {fault.On(history.Connect).After(fault.DropReply())},
+		"connection closed":          {fault.On(history.Connect).After(fault.Action{Kind: fault.CloseConnection})},
+		"connection slow":            {fault.On(history.Connect).Before(fault.Wait(time.Second))},
+		"token rejected once":        {fault.On(history.PutToken).Before(fault.Action{Kind: fault.Refuse, Status: 500})},
+		"token put, dropped":         {fault.On(history.PutToken).After(fault.DropReply())},
+		"attach rejected as busy":    {fault.On(history.Attach).Key("orders").Before(fault.Reject("com.microsoft:server-busy"))},
+		"attach, connection dropped": {fault.On(history.Attach).Key("orders").Before(fault.DropReply())},
+		"attached, dropped":          {fault.On(history.Attach).Key("orders").After(fault.DropReply())},
+		"attach, session ended":      {fault.On(history.Attach).Key("orders").Before(fault.Action{Kind: fault.EndSession})},
+		"attach slow":                {fault.On(history.Attach).Always().Before(fault.Wait(time.Second))},
+		"attached, then detached":    {fault.On(history.Attach).Key("orders").After(fault.DetachLink("amqp:link:detach-forced"))},
+		"connection garbled":         {fault.On(history.Connect).After(fault.Action{Kind: fault.Garble})},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := faulty(rules...)
@@ -238,21 +238,21 @@ func TestFaultsAtConnectingAndAttaching(t *testing.T) {
 	}
 }
 
-func TestUnansweredTokenHangsTheClientUntilItsDeadline(t *testing.T) {
+func TestFault_SilencedTokenTimesOut(t *testing.T) {
 	bubble(t, faulty(fault.On(history.PutToken).Before(fault.Action{Kind: fault.Silence})), func(t *testing.T, w *env) {
 		_, err := w.receiver().ReceiveMessages(within(t, 10*time.Second), 1, nil)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})
 }
 
-func TestRefusedTokenIsUnauthorized(t *testing.T) {
+func TestFault_RejectedTokenIsUnauthorized(t *testing.T) {
 	bubble(t, faulty(fault.On(history.PutToken).Before(fault.Action{Kind: fault.Refuse})), func(t *testing.T, w *env) {
 		_, err := w.receiver().ReceiveMessages(within(t, time.Minute), 1, nil)
 		requireCode(t, azservicebus.CodeUnauthorizedAccess, err)
 	})
 }
 
-func TestLagIsNoFaultOfAQueue(t *testing.T) {
+func TestFault_LagIsUnsupported(t *testing.T) {
 	bubble(t, faulty(fault.On(history.Send).Before(fault.Action{Kind: fault.Lag})), func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
@@ -262,7 +262,7 @@ func TestLagIsNoFaultOfAQueue(t *testing.T) {
 	})
 }
 
-func TestDelaysOverlap(t *testing.T) {
+func TestFault_DelaysOverlap(t *testing.T) {
 	o := faulty(fault.On(history.Complete).Always().Before(fault.Wait(20 * time.Millisecond)))
 	bubble(t, o, func(t *testing.T, w *env) {
 		const n = 64
@@ -285,7 +285,7 @@ func TestDelaysOverlap(t *testing.T) {
 	})
 }
 
-func TestDelayedSendsKeepTheirOrder(t *testing.T) {
+func TestFault_DelayedSendsKeepOrder(t *testing.T) {
 	o := faulty(
 		fault.On(history.Send).Key("0").Before(fault.Wait(time.Second)),
 		fault.On(history.Send).Key("2").Before(fault.Wait(time.Millisecond)),
@@ -310,7 +310,7 @@ func TestDelayedSendsKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func TestDoIsCalledAtThePointAndMayUseTheBroker(t *testing.T) {
+func TestFault_CallbackCanUseBroker(t *testing.T) {
 	var w *env
 	var seen servicebus.Counts
 	rule := fault.On(history.Complete).Key("m1").After(fault.Call(func() { seen = w.counts(); w.DropConnections() }))
@@ -325,7 +325,7 @@ func TestDoIsCalledAtThePointAndMayUseTheBroker(t *testing.T) {
 	})
 }
 
-func TestClosingEndsWhatWaits(t *testing.T) {
+func TestClose_AbortsDelays(t *testing.T) {
 	o := faulty(fault.On("servicebus.*").Always().Before(fault.Wait(1000 * time.Hour)))
 	synctest.Test(t, func(t *testing.T) {
 		w := start(t, o)

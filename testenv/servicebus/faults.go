@@ -10,9 +10,9 @@ import (
 
 func isNone(a fault.Action) bool { return a.Kind == fault.None && a.Delay == 0 && a.Do == nil }
 
-// endure waits and calls what an action asks for. It reports false when the broker was closed
-// meanwhile.
-func (b *Broker) endure(a fault.Action) bool {
+// awaitFault waits for the action's Delay and calls its Do. It returns false if the broker is
+// closed first.
+func (b *Broker) awaitFault(a fault.Action) bool {
 	if !b.sleep(a.Delay) {
 		return false
 	}
@@ -22,75 +22,74 @@ func (b *Broker) endure(a fault.Action) bool {
 	return true
 }
 
-// later calls f in a goroutine when what the action asks for has been endured, unless the broker is
-// closed before.
-func (b *Broker) later(a fault.Action, f func()) {
+// afterFault runs awaitFault and then f in a new goroutine. It skips f if the broker is closed
+// first.
+func (b *Broker) afterFault(a fault.Action, f func()) {
 	b.spawn(func() {
-		if b.endure(a) {
+		if b.awaitFault(a) {
 			f()
 		}
 	})
 }
 
-// applyFault carries out the kind of an action on a link, which is not [fault.None]. refuse answers
-// with an error; without it a refusal detaches the link.
+// applyFault injects a fault on a link. refuse sends the error response for [fault.Refuse]; if it
+// is nil, the link is detached instead.
 func (b *Broker) applyFault(l *amqp.Link, a fault.Action, refuse func(fault.Action)) {
 	switch a.Kind {
 	case fault.Drop:
 		l.Conn().Drop()
-	case fault.None, fault.Silence: // None: the link went away while the plan waited
+	case fault.None, fault.Silence: // None: the link detached during the delay
 	case fault.Refuse:
 		if refuse != nil {
 			refuse(a)
 			return
 		}
-		l.Detach(planned(a, amqp.InternalError))
+		l.Detach(injectedError(a, amqp.InternalError))
 	case fault.Detach:
-		l.Detach(planned(a, amqp.DetachForced))
+		l.Detach(injectedError(a, amqp.DetachForced))
 	case fault.EndSession:
-		l.Session().End(planned(a, amqp.InternalError))
+		l.Session().End(injectedError(a, amqp.InternalError))
 	case fault.CloseConnection:
-		l.Conn().Close(planned(a, amqp.ConnectionForced))
+		l.Conn().Close(injectedError(a, amqp.ConnectionForced))
 	case fault.Garble:
 		l.Conn().SendRaw([]byte{0, 0, 0, 12, 2, 0, 0, 0, 0xde, 0xad, 0xbe, 0xef})
 	default:
-		b.refuse("fault of kind Lag at a Service Bus operation: queues have no replicas that lag")
+		b.recordUnsupported("fault.Lag on a Service Bus operation: replica lag applies only to Cosmos DB")
 	}
 }
 
-// planned returns the error of an action.
-func planned(a fault.Action, condition string) *amqp.Error {
+// injectedError returns the action's AMQP error, with condition as the default.
+func injectedError(a fault.Action, condition string) *amqp.Error {
 	return amqp.Errorf(cmp.Or(a.Condition, condition), "%s", cmp.Or(a.Body, "planned fault"))
 }
 
-// A step is one operation of a client under the fault plan.
+// A step is one client operation that is subject to the fault plan.
 type step struct {
 	point fault.Point
 	link  *amqp.Link
-	// line keeps the order of the steps of a link, when it is not nil.
-	line *line
-	// do has the effect; it is called at most once. answer tells the client, and refuse tells it an
-	// error of the plan.
-	do     func()
-	answer func()
-	refuse func(fault.Action)
+	// sequencer orders the steps of a link. It may be nil.
+	sequencer *sequencer
+	// do applies the operation and is called at most once. respond sends the result to the client,
+	// and refuse sends an injected error.
+	do      func()
+	respond func()
+	refuse  func(fault.Action)
 }
 
-// perform carries out a step. It does not block: what has to wait goes on in a goroutine of its
-// own.
+// perform executes a step without blocking. A step that must wait continues in a new goroutine.
 func (b *Broker) perform(s step) {
 	s.point.Phase = fault.Before
 	a := b.opts.Faults.At(s.point)
-	wait := s.line.enter(!isNone(a))
+	wait := s.sequencer.enter(!isNone(a))
 	if isNone(a) && wait == nil {
 		b.finish(s)
 		return
 	}
 
 	b.spawn(func() {
-		alive := b.endure(a)
+		alive := b.awaitFault(a)
 		if wait != nil {
-			defer close(wait.mine)
+			defer close(wait.done)
 			select {
 			case <-wait.before:
 			case <-b.done:
@@ -108,37 +107,38 @@ func (b *Broker) perform(s step) {
 	})
 }
 
-// finish has the effect of a step and answers it.
+// finish applies a step and responds, subject to the fault plan's After phase.
 func (b *Broker) finish(s step) {
 	s.do()
 	s.point.Phase = fault.After
 	a := b.opts.Faults.At(s.point)
 	switch {
 	case isNone(a):
-		s.answer()
+		s.respond()
 	case a.Kind == fault.None:
-		b.later(a, s.answer)
+		b.afterFault(a, s.respond)
 	default:
-		b.later(a, func() { b.applyFault(s.link, a, s.refuse) })
+		b.afterFault(a, func() { b.applyFault(s.link, a, s.refuse) })
 	}
 }
 
-// A line lets the steps of one link have their effects in order although some of them wait. A nil
-// line keeps no order.
-type line struct {
+// A sequencer applies the steps of one link in order, even if some are delayed. A nil sequencer imposes
+// no order.
+type sequencer struct {
 	mu   sync.Mutex
-	last chan struct{} // closed when the last step in line has had its effect; nil when there was none
+	last chan struct{} // closed once the last queued step is applied; nil if there is none
 }
 
-// A place is a step's turn: it may go when before is closed, and closes mine when it has gone.
-type place struct {
+// A ticket is a step's position in a sequencer. The step waits for before and closes done once it
+// is applied.
+type ticket struct {
 	before <-chan struct{}
-	mine   chan struct{}
+	done   chan struct{}
 }
 
-// enter queues a step that will wait, or that comes behind one that waits. It returns nil when the
-// step may go at once.
-func (l *line) enter(waits bool) *place {
+// enter queues a step that is delayed or follows a delayed step. It returns nil if the step can run
+// immediately.
+func (l *sequencer) enter(waits bool) *ticket {
 	if l == nil {
 		return nil
 	}
@@ -159,13 +159,13 @@ func (l *line) enter(waits bool) *place {
 		return nil
 	}
 
-	p := &place{before: before, mine: make(chan struct{})}
+	p := &ticket{before: before, done: make(chan struct{})}
 	if before == nil {
 		free := make(chan struct{})
 		close(free)
 		p.before = free
 	}
 
-	l.last = p.mine
+	l.last = p.done
 	return p
 }

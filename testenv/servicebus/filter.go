@@ -8,10 +8,10 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/sqlrule"
 )
 
-// A Filter says which messages a rule selects: [TrueFilter], [FalseFilter], [SQLFilter] or
-// [CorrelationFilter].
+// A Filter selects the messages that a rule matches. It is a [TrueFilter], [FalseFilter],
+// [SQLFilter] or [CorrelationFilter].
 type Filter interface {
-	// parse returns what decides on a message.
+	// parse compiles the filter to a predicate.
 	parse() (func(*view) bool, error)
 }
 
@@ -22,36 +22,35 @@ func (TrueFilter) parse() (func(*view) bool, error) {
 	return func(*view) bool { return true }, nil
 }
 
-// FalseFilter selects none.
+// FalseFilter selects no messages.
 type FalseFilter struct{}
 
 func (FalseFilter) parse() (func(*view) bool, error) {
 	return func(*view) bool { return false }, nil
 }
 
-// SQLFilter selects messages for which an expression is true. What it cannot evaluate makes [New]
-// fail.
+// SQLFilter selects messages for which an expression is true. [New] rejects unsupported
+// expressions.
 type SQLFilter struct {
 	Expression string
-	// Parameters are the values of names in the expression that begin with @: strings, numbers and
-	// bools.
+	// Parameters holds the values of the expression's @parameters: strings, numbers and bools.
 	Parameters map[string]any
 }
 
 func (f SQLFilter) parse() (func(*view) bool, error) {
-	parsed, err := sqlrule.ParseFilter(f.Expression, plainValues(f.Parameters))
+	parsed, err := sqlrule.ParseFilter(f.Expression, normalizeValues(f.Parameters))
 	return func(v *view) bool { return parsed.Matches(v) }, err
 }
 
-// CorrelationFilter selects messages that have all the values given. Empty fields are not compared,
-// and text is compared exactly.
+// CorrelationFilter selects messages that match every non-empty field. Strings are compared
+// exactly.
 type CorrelationFilter struct {
 	ContentType, CorrelationID, MessageID, ReplyTo, ReplyToSessionID, SessionID, Subject, To string
 	// Properties are user properties: strings, numbers and bools.
 	Properties map[string]any
 }
 
-// system are the system properties that the filter compares.
+// system returns the system properties that the filter compares.
 func (f CorrelationFilter) system() map[string]string {
 	all := map[string]string{
 		"ContentType": f.ContentType, "CorrelationId": f.CorrelationID, "MessageId": f.MessageID, "ReplyTo": f.ReplyTo,
@@ -72,7 +71,7 @@ func (f CorrelationFilter) parse() (func(*view) bool, error) {
 	}
 
 	for name, value := range f.Properties {
-		wanted[sqlrule.Name{Text: name}] = plain(value)
+		wanted[sqlrule.Name{Text: name}] = normalizeValue(value)
 	}
 
 	if len(wanted) == 0 {
@@ -89,17 +88,17 @@ func (f CorrelationFilter) parse() (func(*view) bool, error) {
 	}, nil
 }
 
-func plainValues(m map[string]any) map[string]any {
+func normalizeValues(m map[string]any) map[string]any {
 	values := make(map[string]any, len(m))
 	for k, v := range m {
-		values[k] = plain(v)
+		values[k] = normalizeValue(v)
 	}
 	return values
 }
 
-// plain turns a value of AMQP, JSON or Go into one that expressions compare: every whole number
-// into an int64, every other number into a float64, and every text into a string.
-func plain(v any) any {
+// normalizeValue converts an AMQP, JSON or Go value for use in expressions: integers to int64,
+// other numbers to float64, and string-like types to string.
+func normalizeValue(v any) any {
 	switch v := v.(type) {
 	case amqp.Symbol:
 		return string(v)

@@ -15,11 +15,11 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// What the clients of other languages do on the wire, and Go does not. Each was seen with the
-// unmodified client.
+// These tests reproduce wire behaviour observed in other languages' unmodified SDKs, where it
+// differs from the Go SDK.
 
-// request asks a node over the links with the handles out and in, and returns the application
-// properties and the body.
+// request sends m on link handle out, and returns the application properties and body of the
+// response on handle in.
 func (c *wire) request(out, in uint32, m amqp.Message) (amqp.Map, any) {
 	c.t.Helper()
 	m.BodyKind = amqp.BodyValue
@@ -43,7 +43,7 @@ func putToken(kind string, p *amqp.Properties) amqp.Message {
 	}
 }
 
-func TestRepliesReachLinksOfEveryClient(t *testing.T) {
+func TestReplyLink_SupportsEverySDK(t *testing.T) {
 	tests := []struct {
 		name            string
 		target, replyTo string
@@ -77,7 +77,7 @@ func TestRepliesReachLinksOfEveryClient(t *testing.T) {
 	}
 }
 
-func TestAReplyGoesToTheNamedOneOfSeveralLinks(t *testing.T) {
+func TestReplyLink_SelectsByName(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		c.send(&amqp.Attach{Name: "m-out", Handle: 3, Source: &amqp.Source{}, Target: &amqp.Target{Address: "orders/$management"}})
 		want[*amqp.Attach](c)
@@ -102,7 +102,7 @@ func TestAReplyGoesToTheNamedOneOfSeveralLinks(t *testing.T) {
 	})
 }
 
-func TestAnOrdinaryDeliveryHasTheAnnotationsOfTheServiceAndNoOthers(t *testing.T) {
+func TestDelivery_HasOnlyAzureAnnotations(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		_, err := w.Send("orders", amqp.Message{})
 		require.NoError(t, err)
@@ -127,7 +127,7 @@ func (c *wire) attachCBS(target string) {
 	want[*amqp.Attach](c)
 }
 
-func TestAReplyToThatNamesNoLinkOfTheSessionIsAnsweredOverTheNodesOwnLink(t *testing.T) {
+func TestReplyLink_FallsBackToNode(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		c.send(&amqp.Attach{Name: "m-out", Handle: 3, Source: &amqp.Source{}, Target: &amqp.Target{Address: "orders/$management"}})
 		want[*amqp.Attach](c)
@@ -142,11 +142,11 @@ func TestAReplyToThatNamesNoLinkOfTheSessionIsAnsweredOverTheNodesOwnLink(t *tes
 		status, _ := got.Get("statusCode")
 		require.Equal(t, int32(204), status)
 		_, both := got.Get("status-code")
-		require.False(t, both, "only $cbs answers in both spellings")
+		require.False(t, both, "only $cbs uses both spellings")
 	})
 }
 
-func TestAddressesMayBeWholeURLs(t *testing.T) {
+func TestAttach_AcceptsFullURL(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		c.send(&amqp.Attach{Name: "in", Handle: 1, Receiver: true, Source: &amqp.Source{Address: "amqps://embedded.example:5671/orders/$DeadLetterQueue"}, Target: &amqp.Target{}})
 		require.NotNil(t, want[*amqp.Attach](c).Source)
@@ -156,7 +156,7 @@ func TestAddressesMayBeWholeURLs(t *testing.T) {
 	})
 }
 
-func TestDeadLetteringIsConfirmedAsRejectedWithoutAnError(t *testing.T) {
+func TestDeadLetter_ConfirmsWithEmptyRejected(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		_, err := w.Send("orders", amqp.Message{})
 		require.NoError(t, err)
@@ -170,12 +170,12 @@ func TestDeadLetteringIsConfirmedAsRejectedWithoutAnError(t *testing.T) {
 	})
 }
 
-func TestErrorsAreWrittenWithAllTheirFields(t *testing.T) {
+func TestError_EncodesAllFields(t *testing.T) {
 	b := amqp.AppendBody(nil, &amqp.Close{Error: &amqp.Error{Condition: "a:b", Description: "d"}})
 	require.Equal(t, "00531dc00a03a303613a62a1016440", hex.EncodeToString(b[len(b)-15:]), "condition, description and null")
 }
 
-func TestAMessageReceivedByItsNumberCarriesItsLockToken(t *testing.T) {
+func TestReceiveDeferred_ReturnsLockToken(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		seq, err := w.Send("orders", amqp.Message{})
 		require.NoError(t, err)
@@ -214,7 +214,7 @@ func TestAMessageReceivedByItsNumberCarriesItsLockToken(t *testing.T) {
 	})
 }
 
-func TestAMessageWithoutAnIDGetsOne(t *testing.T) {
+func TestSend_AssignsMessageID(t *testing.T) {
 	subject := "s"
 	for name, p := range map[string]*amqp.Properties{"no properties at all": nil, "other properties": {Subject: &subject, CorrelationID: uint64(7)}} {
 		t.Run(name, func(t *testing.T) {
@@ -238,20 +238,20 @@ func TestAMessageWithoutAnIDGetsOne(t *testing.T) {
 					}
 				}
 
-				require.Len(t, ids, 2, "each its own")
+				require.Len(t, ids, 2, "assigned IDs are unique")
 				require.Equal(t, 2, w.history.Count(func(e history.Event) bool { return e.Op == history.Send && len(e.Key) == 32 }))
 			})
 		})
 	}
 
-	t.Run("whose size counts", func(t *testing.T) {
-		bubble(t, with(func(q *servicebus.Queue) { q.MaxSize = 100 }), func(t *testing.T, w *env) {
+	t.Run("the ID counts against the quota", func(t *testing.T) {
+		bubble(t, withQueue(func(q *servicebus.Queue) { q.MaxSize = 100 }), func(t *testing.T, w *env) {
 			_, err := w.Send("orders", amqp.Message{BodyKind: amqp.BodyData, Data: [][]byte{make([]byte, 80)}})
 			require.ErrorContains(t, err, "QuotaExceeded")
 		})
 	})
 
-	t.Run("and none where the option says so", func(t *testing.T) {
+	t.Run("LeaveMessageIDNull", func(t *testing.T) {
 		bubble(t, servicebus.Options{LeaveMessageIDNull: true}, func(t *testing.T, w *env) {
 			_, err := w.Send("orders", amqp.Message{})
 			require.NoError(t, err)
@@ -261,7 +261,7 @@ func TestAMessageWithoutAnIDGetsOne(t *testing.T) {
 	})
 }
 
-func TestSectionsInAnyOrderAreTakenAndDeliveryAnnotationsComeBack(t *testing.T) {
+func TestSend_AcceptsAnySectionOrder(t *testing.T) {
 	// footer {}, data 0x01, delivery annotations {"a": 1}, data 0x02
 	odd, err := hex.DecodeString("005378c10100" + "005375a00101" + "005371c10602a301615401" + "005375a00102")
 	require.NoError(t, err)
@@ -276,11 +276,11 @@ func TestSectionsInAnyOrderAreTakenAndDeliveryAnnotationsComeBack(t *testing.T) 
 		require.Equal(t, goamqp.UUID(m.LockToken), m.RawAMQPMessage.DeliveryAnnotations["x-opt-lock-token"])
 		peeked, err := receiverOf(t, w.dial(), nil).PeekMessages(within(t, time.Minute), 1, nil)
 		require.NoError(t, err)
-		require.Equal(t, map[any]any{"a": int32(1)}, peeked[0].RawAMQPMessage.DeliveryAnnotations, "and no token on a peek")
+		require.Equal(t, map[any]any{"a": int32(1)}, peeked[0].RawAMQPMessage.DeliveryAnnotations, "a peek has no lock token")
 	})
 }
 
-func TestADeliveryCountOfZeroIsWritten(t *testing.T) {
+func TestDelivery_EncodesZeroCount(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		_, err := w.Send("orders", amqp.Message{})
 		require.NoError(t, err)
@@ -292,7 +292,7 @@ func TestADeliveryCountOfZeroIsWritten(t *testing.T) {
 	})
 }
 
-func TestCreditAboveTheLargestIntIsCredit(t *testing.T) {
+func TestCredit_AcceptsFullUintRange(t *testing.T) {
 	for _, credit := range []uint32{1 << 31, 1<<32 - 1} {
 		onTheWire(t, func(t *testing.T, w *env, c *wire) {
 			for range 3 {
@@ -307,7 +307,7 @@ func TestCreditAboveTheLargestIntIsCredit(t *testing.T) {
 	}
 }
 
-func TestCreditIsLessWhatIsUnderWay(t *testing.T) {
+func TestCredit_SubtractsInFlight(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		c.attachReceiver(2)
 		for range 3 {
@@ -316,20 +316,20 @@ func TestCreditIsLessWhatIsUnderWay(t *testing.T) {
 		}
 		want[*amqp.Transfer](c)
 		want[*amqp.Transfer](c)
-		handle, credit := uint32(1), uint32(1) // given when it had seen none: both deliveries were under way
+		handle, credit := uint32(1), uint32(1) // sent as if both deliveries were still in flight
 		c.send(&amqp.Flow{IncomingWindow: 5000, OutgoingWindow: 5000, NextIncomingID: new(uint32), Handle: &handle, DeliveryCount: new(uint32), LinkCredit: &credit})
 		synctest.Wait()
 		require.Equal(t, 1, w.counts().Active)
 	})
 }
 
-func TestSASLMechanisms(t *testing.T) {
+func TestSASL_Mechanisms(t *testing.T) {
 	key := "\x00" + servicebus.EmulatorKeyName + "\x00" + servicebus.EmulatorKey
 	for name, tt := range map[string]struct {
-		mechanism amqp.Symbol
-		response  string
-		code      uint8
-		may       bool // attach a link without a token
+		mechanism  amqp.Symbol
+		response   string
+		code       uint8
+		authorized bool // can attach without a token
 	}{
 		"ANONYMOUS: Go, JavaScript, Java":   {"ANONYMOUS", "", 0, false},
 		"MSSBCBS: .NET and Python":          {"MSSBCBS", "", 0, false},
@@ -362,8 +362,8 @@ func TestSASLMechanisms(t *testing.T) {
 				c.send(&amqp.Begin{IncomingWindow: 100, OutgoingWindow: 100, HandleMax: 100})
 				c.next()
 				c.send(&amqp.Attach{Name: "in", Handle: 1, Receiver: true, Source: &amqp.Source{Address: "orders"}, Target: &amqp.Target{}})
-				require.Equal(t, tt.may, want[*amqp.Attach](c).Source != nil)
-				if !tt.may {
+				require.Equal(t, tt.authorized, want[*amqp.Attach](c).Source != nil)
+				if !tt.authorized {
 					require.Equal(t, amqp.UnauthorizedAccess, want[*amqp.Detach](c).Error.Condition)
 				}
 			})
@@ -371,7 +371,7 @@ func TestSASLMechanisms(t *testing.T) {
 	}
 }
 
-func TestASASLFrameAfterTheExchangeEndsTheConnection(t *testing.T) {
+func TestSASL_LateFrameClosesConnection(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		c.write(amqp.AppendFrame(nil, amqp.Frame{Type: 1, Body: &amqp.SASLInit{Mechanism: "ANONYMOUS"}}))
 		require.Equal(t, amqp.NotAllowed, want[*amqp.Close](c).Error.Condition)
@@ -379,9 +379,9 @@ func TestASASLFrameAfterTheExchangeEndsTheConnection(t *testing.T) {
 	})
 }
 
-func TestTLSAndWebSocketsAreRefusedLoudly(t *testing.T) {
+func TestHandshake_ReportsTLSAndHTTP(t *testing.T) {
 	for name, first := range map[string]string{
-		"TLS": "\x16\x03\x01\x02\x00\x01\x00\x01", "HTTP, as for AMQP over WebSockets": "GET /$servicebus/websocket HTTP/1.1\r\n",
+		"TLS": "\x16\x03\x01\x02\x00\x01\x00\x01", "HTTP or WebSockets on the AMQP port": "GET /$servicebus/websocket HTTP/1.1\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -390,7 +390,7 @@ func TestTLSAndWebSocketsAreRefusedLoudly(t *testing.T) {
 				require.NoError(t, err)
 				go func() { _, _ = nc.Write([]byte(first)) }()
 				synctest.Wait()
-				require.Equal(t, []string{name + ": a connection string with UseDevelopmentEmulator=true makes the clients of Azure speak plain AMQP"}, w.Refusals())
+				require.Equal(t, []string{name + ": add UseDevelopmentEmulator=true to the connection string to use plain AMQP"}, w.Refusals())
 				_ = nc.Close()
 			})
 		})

@@ -9,22 +9,22 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// maxHops is how often a message is forwarded; the service allows four.
+// maxHops is Azure's limit on auto-forwarding hops.
 const maxHops = 4
 
-// forwardRetry is how long a message waits whose target cannot take it. The service moves it to the
-// transfer dead-letter queue in the end, which this broker does not have.
+// forwardRetry is the retry interval when the target rejects a message. Azure eventually moves such
+// a message to the transfer dead-letter queue, which is not emulated.
 const forwardRetry = 10 * time.Second
 
-// forwardPath returns the path of a target, which administration clients give as a whole URL.
+// forwardPath returns the path of a forwarding target. Administration clients send a full URL.
 func forwardPath(target string) string {
 	if strings.Contains(target, "://") {
 		return audiencePath(target)
 	}
-	return lower(target)
+	return normalizePath(target)
 }
 
-// target is the path to which the messages of a log go, or "" where they stay.
+// target returns the path to which the store forwards messages, or "".
 func (s *store) target() string {
 	if s.dead {
 		return forwardPath(s.entity.cfg.ForwardDeadLetteredMessagesTo)
@@ -32,8 +32,8 @@ func (s *store) target() string {
 	return forwardPath(s.entity.cfg.ForwardTo)
 }
 
-// forwardLocked moves a message on where its log forwards, and reports whether it is gone. Where
-// the target cannot take it now, it is tried again later.
+// forwardLocked forwards m if the store has a target, and reports whether m left the store. If the
+// target rejects m, it schedules a retry.
 func (s *store) forwardLocked(m *message, now time.Time) bool {
 	path := s.target()
 	if path == "" {
@@ -41,7 +41,7 @@ func (s *store) forwardLocked(m *message, now time.Time) bool {
 	}
 	if m.hops >= maxHops {
 		if !s.dead {
-			s.entity.buryLocked(m, "MaxTransferHopCountExceeded",
+			s.entity.deadLetterLocked(m, "MaxTransferHopCountExceeded",
 				"The maximum number of allowed hops when forwarding between queues exceeded the limit. This "+
 					"value is set to 4.",
 				now)
@@ -52,8 +52,8 @@ func (s *store) forwardLocked(m *message, now time.Time) bool {
 	c := m.copy()
 	c.hops = m.hops + 1
 	target := s.entity.entities[path]
-	if target == nil || target.main.direction(false) != nil || target.admitLocked([]*message{c}) != nil {
-		s.entity.watchLocked(m, now.Add(forwardRetry))
+	if target == nil || target.main.checkDirection(false) != nil || target.admitLocked([]*message{c}) != nil {
+		s.entity.setDeadlineLocked(m, now.Add(forwardRetry))
 		return false
 	}
 
@@ -66,8 +66,8 @@ func (s *store) forwardLocked(m *message, now time.Time) bool {
 	return true
 }
 
-// forwards says why nobody can receive here.
-func (s *store) forwards() *amqp.Error {
+// checkNotForwarding rejects receivers on a store with auto-forwarding.
+func (s *store) checkNotForwarding() *amqp.Error {
 	if s.target() == "" {
 		return nil
 	}
@@ -76,17 +76,17 @@ func (s *store) forwards() *amqp.Error {
 		s.path)
 }
 
-// forwardFaults says what is wrong with the targets of an entity; known reports whether a path is
-// one of a queue or a topic.
-func (q Queue) forwardFaults(known func(path string) bool) []string {
-	var faults []string
+// forwardProblems validates the forwarding settings. known reports whether a path names a queue or
+// topic.
+func (q Queue) forwardProblems(known func(path string) bool) []string {
+	var problems []string
 	for name, target := range map[string]string{"ForwardTo": q.ForwardTo, "ForwardDeadLetteredMessagesTo": q.ForwardDeadLetteredMessagesTo} {
 		if target != "" && !known(forwardPath(target)) {
-			faults = append(faults, fmt.Sprintf("%s: there is no queue or topic %q", name, target))
+			problems = append(problems, fmt.Sprintf("%s: there is no queue or topic %q", name, target))
 		}
 	}
 	if q.ForwardTo != "" && q.RequiresSession {
-		faults = append(faults, "ForwardTo is not for entities that require sessions")
+		problems = append(problems, "ForwardTo cannot be combined with RequiresSession")
 	}
-	return faults
+	return problems
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// forwarding returns options with the queue orders, a queue for dead letters, and what f adds.
+// forwarding returns options with the queues orders and dead and the topic events, modified by f.
 func forwarding(f func(c *servicebus.Config)) servicebus.Options {
 	o := events(nil)
 	o.Config.Queues = append(o.Config.Queues, servicebus.Queue{Name: "dead"})
@@ -19,7 +19,7 @@ func forwarding(f func(c *servicebus.Config)) servicebus.Options {
 	return o
 }
 
-func TestSubscriptionForwardsToAQueue(t *testing.T) {
+func TestForward_SubscriptionToQueue(t *testing.T) {
 	bubble(t, forwarding(func(c *servicebus.Config) { c.Topics[0].Subscriptions[0].ForwardTo = "Orders" }), func(t *testing.T, w *env) {
 		w.send(message("m0", "{}"))
 		w.publish(message("m1", "{}"))
@@ -27,14 +27,14 @@ func TestSubscriptionForwardsToAQueue(t *testing.T) {
 		require.Equal(t, 1, w.countsOf(audit).Active)
 		ms := take(t, w.receiver(), 2)
 		require.Equal(t, []string{"m0", "m1"}, idsOf(ms))
-		require.Equal(t, []int64{2, 1}, []int64{*ms[1].SequenceNumber, *ms[1].EnqueuedSequenceNumber}, "a number of its own, and the first one")
+		require.Equal(t, []int64{2, 1}, []int64{*ms[1].SequenceNumber, *ms[1].EnqueuedSequenceNumber}, "new and original sequence numbers")
 		_, err := w.subscriber("billing", nil).ReceiveMessages(within(t, time.Minute), 1, nil)
 		require.ErrorContains(t, err, "Cannot create a message receiver on an entity with auto-forwarding enabled")
 		require.Contains(t, w.ops(), history.Forward)
 	})
 }
 
-func TestDeadLettersAreForwarded(t *testing.T) {
+func TestForward_DeadLetters(t *testing.T) {
 	bubble(t, forwarding(func(c *servicebus.Config) { c.Queues[0].ForwardDeadLetteredMessagesTo = "dead" }), func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		r := w.receiver()
@@ -45,11 +45,11 @@ func TestDeadLettersAreForwarded(t *testing.T) {
 		require.NoError(t, err)
 		m := take(t, d, 1)[0]
 		require.Equal(t, []string{"m1", "bad", "orders"}, []string{m.MessageID, *m.DeadLetterReason, *m.DeadLetterSource})
-		require.Equal(t, uint32(1), m.DeliveryCount, "it is a message of its own there")
+		require.Equal(t, uint32(1), m.DeliveryCount, "forwarding resets the delivery count")
 	})
 }
 
-func TestMessageIsForwardedFourTimesAtMost(t *testing.T) {
+func TestForward_LimitsHops(t *testing.T) {
 	bubble(t, forwarding(func(c *servicebus.Config) {
 		c.Queues[0].ForwardTo, c.Queues[1].ForwardTo = "dead", "orders"
 	}), func(t *testing.T, w *env) {
@@ -60,7 +60,7 @@ func TestMessageIsForwardedFourTimesAtMost(t *testing.T) {
 	})
 }
 
-func TestMessageWaitsForATargetThatCannotTakeIt(t *testing.T) {
+func TestForward_RetriesUnavailableTarget(t *testing.T) {
 	bubble(t, forwarding(func(c *servicebus.Config) { c.Queues[0].ForwardTo = "dead" }), func(t *testing.T, w *env) {
 		require.NoError(t, w.SetStatus("dead", servicebus.SendDisabled))
 		w.send(message("m1", "{}"), message("m2", "{}"))
@@ -73,7 +73,7 @@ func TestMessageWaitsForATargetThatCannotTakeIt(t *testing.T) {
 	})
 }
 
-func TestMessageThatWaitsToBeForwardedExpires(t *testing.T) {
+func TestForward_WaitingMessageExpires(t *testing.T) {
 	bubble(t, forwarding(func(c *servicebus.Config) {
 		c.Queues[0].ForwardTo, c.Queues[0].DefaultMessageTimeToLive = "dead", 30*time.Second
 	}), func(t *testing.T, w *env) {

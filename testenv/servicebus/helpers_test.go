@@ -23,10 +23,10 @@ type env struct {
 
 const dlq = "orders/$DeadLetterQueue"
 
-// orders is the queue of most tests.
+// orders returns the queue that most tests use.
 func orders() servicebus.Queue { return servicebus.Queue{Name: "orders"} }
 
-// start opens a broker behind the in-memory door.
+// start returns a broker with an in-memory client.
 func start(t *testing.T, o servicebus.Options) *env {
 	t.Helper()
 	w := open(t, o)
@@ -46,8 +46,7 @@ func open(t *testing.T, o servicebus.Options) *env {
 	return &env{Broker: b, t: t, history: o.History}
 }
 
-// dial returns another client over the in-memory door. Its retries are short, so that failures
-// show.
+// dial returns a new in-memory client. It retries only once, so failures surface quickly.
 func (w *env) dial() *azservicebus.Client {
 	return w.dialRetrying(azservicebus.RetryOptions{MaxRetries: 1, RetryDelay: 10 * time.Millisecond})
 }
@@ -66,7 +65,7 @@ func (w *env) dialRetrying(o azservicebus.RetryOptions) *azservicebus.Client {
 // dialSocket returns a client over a loopback socket.
 func (w *env) dialSocket() *azservicebus.Client { return w.dialAddress(w.listen()) }
 
-// listen opens the socket door and returns its address.
+// listen serves on a loopback socket and returns its address.
 func (w *env) listen() string {
 	w.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -152,7 +151,7 @@ func (w *env) counts() servicebus.Counts {
 	return c
 }
 
-// ops returns the operations of the history that had an effect, without the ones of connecting.
+// ops returns the operations that had an effect, excluding connection setup.
 func (w *env) ops() []string {
 	var ops []string
 	for _, e := range w.history.Events() {

@@ -11,10 +11,10 @@ import (
 //	GET /queues   the counts of every queue and subscription, by path
 //	GET /$servicebus/websocket   AMQP over WebSockets, as Azure serves it on port 443
 //
-// and the administration API of Azure, which its clients speak with a query parameter api-version:
-// queues, topics, subscriptions and rules are made, read with their counts, listed, changed and
-// deleted. AutoDeleteOnIdle and the keys of authorization rules are kept and not carried out.
-// Settings that the broker cannot carry out are refused by name.
+// Requests with an api-version query parameter go to Azure's administration API, which creates,
+// reads, lists, updates and deletes queues, topics, subscriptions and rules, and reports message
+// counts. AutoDeleteOnIdle and authorization rule keys are stored but have no effect. An
+// unsupported setting fails with an error that names it.
 func (b *Broker) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /$servicebus/websocket", b.serveWebSocket)
@@ -41,7 +41,7 @@ func (b *Broker) Handler() http.Handler {
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isAdmin(r) {
-			b.administer(w, r)
+			b.serveAdmin(w, r)
 			return
 		}
 		mux.ServeHTTP(w, r)
@@ -51,5 +51,5 @@ func (b *Broker) Handler() http.Handler {
 func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // the client has gone if this fails
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client disconnected
 }

@@ -2,8 +2,7 @@ package servicebus
 
 import "sort"
 
-// An index holds messages in the order of their sequence numbers. Adding at the end and removing
-// anywhere are cheap.
+// An index holds messages sorted by sequence number. Appending and removing are cheap.
 type index struct {
 	slots []slot
 	live  int
@@ -27,7 +26,7 @@ func (x *index) add(m *message) {
 	}
 
 	i := x.from(m.seq)
-	if x.slots[i].seq == m.seq { // the place that the message left before
+	if x.slots[i].seq == m.seq { // reuse the message's former slot
 		x.slots[i].m = m
 		return
 	}
@@ -66,7 +65,7 @@ func (x *index) compact() {
 	x.slots = kept
 }
 
-// each calls f for every message from a sequence number on, until it returns false.
+// each calls f for each message, starting at sequence number from, until f returns false.
 func (x *index) each(from int64, f func(*message) bool) {
 	for _, s := range x.slots[x.from(from):] {
 		if s.m != nil && !f(s.m) {

@@ -9,9 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestIndexAndHeapAgreeWithAModel does random things to an index and a heap, and compares them with
-// a sorted slice.
-func TestIndexAndHeapAgreeWithAModel(t *testing.T) {
+// Random operations on an index and a heap must agree with a sorted slice.
+func TestIndexAndHeap_MatchModel(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var x index
 	h := heap[*message]{less: func(a, b *message) bool { return a.seq < b.seq }, at: func(m *message) *int { return &m.readyIndex }}
@@ -30,7 +29,7 @@ func TestIndexAndHeapAgreeWithAModel(t *testing.T) {
 			model = slices.Insert(model, i, m)
 			x.add(m)
 			h.push(m)
-		case rng.IntN(2) == 0: // a message that leaves and comes back, as from the queue to its dead letters
+		case rng.IntN(2) == 0: // remove and re-add, as dead-lettering does
 			m := model[rng.IntN(len(model))]
 			x.remove(m)
 			require.Nil(t, x.get(m.seq))
@@ -66,15 +65,15 @@ func TestIndexAndHeapAgreeWithAModel(t *testing.T) {
 		model = model[1:]
 	}
 
-	require.LessOrEqual(t, len(x.slots), 128, "what is gone must not be kept")
+	require.LessOrEqual(t, len(x.slots), 128, "removed slots must be compacted")
 }
 
-func TestLockTokensTravelInTheByteOrderOfNET(t *testing.T) {
+func TestDeliveryTag_UsesGUIDByteOrder(t *testing.T) {
 	u := newToken()
 	require.Equal(t, byte(4), u[6]>>4, "a random uuid")
-	require.Equal(t, u, tokenOf(netToken(u)))
+	require.Equal(t, u, tokenOf(deliveryTag(u)))
 	require.Zero(t, tokenOf([]byte("short")))
-	require.Equal(t, []byte{4, 3, 2, 1, 6, 5, 8, 7}, netToken([16]byte{1, 2, 3, 4, 5, 6, 7, 8})[:8])
+	require.Equal(t, []byte{4, 3, 2, 1, 6, 5, 8, 7}, deliveryTag([16]byte{1, 2, 3, 4, 5, 6, 7, 8})[:8])
 }
 
 func FuzzVerifySAS(f *testing.F) {
@@ -82,7 +81,7 @@ func FuzzVerifySAS(f *testing.F) {
 	f.Add("SharedAccessSignature sr=%zz&sig=%zz&se=1&skn=k", "")
 	f.Fuzz(func(t *testing.T, token, audience string) {
 		rights, _, problem := verifySAS(token, audience, []Key{{Name: "k", Secret: "s3cret", Rights: Manage}}, time.Unix(1000, 0))
-		require.Zero(t, rights, "nobody guesses a signature")
+		require.Zero(t, rights, "a fuzzed signature must not verify")
 		require.NotEmpty(t, problem)
 		require.NotContains(t, problem, "s3cret")
 	})

@@ -7,65 +7,65 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// Counts are the numbers of messages of an entity by state.
+// Counts holds an entity's message counts by state.
 type Counts struct {
 	// Active messages wait for a receiver.
 	Active int `json:"active"`
-	// Locked messages are with a receiver, or under way to one.
+	// Locked messages are held by a receiver or in flight to one.
 	Locked    int `json:"locked"`
 	Deferred  int `json:"deferred"`
 	Scheduled int `json:"scheduled"`
-	// DeadLettered counts the dead-letter queue, whatever the states of its messages.
+	// DeadLettered counts all messages in the dead-letter queue, in any state.
 	DeadLettered int `json:"dead_lettered"`
-	// Bytes is the size of everything that is stored, the dead letters included.
+	// Bytes is the total stored size, including dead letters.
 	Bytes int64 `json:"bytes"`
 }
 
 // Total returns the number of messages in the queue and its dead-letter queue.
 func (c Counts) Total() int { return c.Active + c.Locked + c.Deferred + c.Scheduled + c.DeadLettered }
 
-// Snapshot is what the broker knows of one message.
+// Snapshot is the state of one stored message.
 type Snapshot struct {
 	Sequence int64
-	// Key is the text of the MessageId.
+	// Key is the MessageId as a string.
 	Key string
 	// State is "active", "deferred" or "scheduled".
 	State string
 	// SessionID is the session of a message in an entity that requires sessions.
 	SessionID string
-	// Locked tells that a receiver holds the message, until LockedUntil, under LockToken.
+	// Locked is true if a receiver holds the message. LockedUntil and LockToken describe the lock.
 	Locked      bool
 	LockedUntil time.Time
 	LockToken   amqp.UUID
-	// DeliveryCount is the number of deliveries that ended without success.
+	// DeliveryCount is the number of failed deliveries.
 	DeliveryCount int
 	Enqueued      time.Time
 	Expires       time.Time // zero: never
 	Scheduled     time.Time // zero: was not scheduled
-	// DeadLetterReason and DeadLetterErrorDescription are the application properties of these
-	// names, when they are text.
+	// DeadLetterReason and DeadLetterErrorDescription hold the application properties with these
+	// names, if they are strings.
 	DeadLetterReason           string
 	DeadLetterErrorDescription string
 	// Message is the message as a receiver would get it now, decoded, and Encoded is its encoding.
 	Message amqp.Message
 	Encoded []byte
-	// Problem tells why Message is not complete: a sender may write what has the wrong type in a
-	// place that the broker does not look at, and it is passed on.
+	// Problem is the decoding error if Message is incomplete. The broker passes on fields that it
+	// does not inspect, even if they have the wrong type.
 	Problem error
 }
 
-// find returns the log at a path: a queue, a topic or a subscription, as
-// "topic/Subscriptions/name", or one of these but topics followed by "/$DeadLetterQueue".
+// find returns the store for a queue, topic, subscription ("topic/Subscriptions/name") or
+// dead-letter queue (suffix "/$DeadLetterQueue").
 func (b *Broker) find(path string) (*store, error) {
 	n, err, _ := b.resolve(path)
 	if err != nil || n.store == nil || n.kind != nodeEntity {
-		return nil, fmt.Errorf("servicebus: there is no entity %q", path)
+		return nil, fmt.Errorf("servicebus: entity %q not found", path)
 	}
 	return n.store, nil
 }
 
-// Counts returns the numbers of messages of a queue or a subscription. A topic has only scheduled
-// ones. The path of a dead-letter queue gives those of its messages alone.
+// Counts returns the message counts of a queue or subscription. A topic holds only scheduled
+// messages. For a dead-letter queue path, only the dead letters are counted.
 func (b *Broker) Counts(path string) (Counts, error) {
 	s, err := b.find(path)
 	if err != nil {
@@ -92,7 +92,7 @@ func (s *store) countsLocked() Counts {
 	return c
 }
 
-// Messages returns the messages at a path, in the order of their sequence numbers.
+// Messages returns the messages at path, sorted by sequence number.
 func (b *Broker) Messages(path string) ([]Snapshot, error) {
 	s, err := b.find(path)
 	if err != nil {
@@ -139,30 +139,30 @@ func text(m amqp.Map, name string) string {
 	return s
 }
 
-// SendEncoded stores an encoded message in a queue, or publishes it to a topic, as if a client had
-// sent it, under the same rules but without the fault plan, and returns its sequence number. It is
-// how tests send what a client library would not.
+// SendEncoded sends an encoded message to a queue or topic and returns its sequence number. The
+// entity's limits apply, but the fault plan does not. Use it for messages that an SDK cannot
+// produce.
 func (b *Broker) SendEncoded(path string, encoded []byte) (int64, error) {
 	s, err := b.find(path)
 	if err != nil {
 		return 0, err
 	}
-	if refusal := s.direction(false); refusal != nil {
-		return 0, fmt.Errorf("servicebus: %w", refusal)
+	if rejection := s.checkDirection(false); rejection != nil {
+		return 0, fmt.Errorf("servicebus: %w", rejection)
 	}
 
 	m, err := b.newMessage(append([]byte(nil), encoded...))
 	if err != nil {
 		return 0, fmt.Errorf("servicebus: send to %s: %w", path, err)
 	}
-	if limit := b.maxMessage(&node{store: s}); len(encoded) > limit {
-		return 0, fmt.Errorf("servicebus: send to %s: %d bytes are more than the limit of %d",
+	if limit := b.maxMessageSize(&node{store: s}); len(encoded) > limit {
+		return 0, fmt.Errorf("servicebus: send to %s: %d bytes exceed the limit of %d",
 			path, len(encoded), limit)
 	}
 
-	seqs, refusal := s.entity.accept([]*message{m})
-	if refusal != nil {
-		return 0, fmt.Errorf("servicebus: send to %s: %w", path, refusal)
+	seqs, rejection := s.entity.accept([]*message{m})
+	if rejection != nil {
+		return 0, fmt.Errorf("servicebus: send to %s: %w", path, rejection)
 	}
 
 	return seqs[0], nil

@@ -8,45 +8,44 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// fallDueLocked does what the time has come for.
-func (m *message) fallDueLocked(now time.Time) {
+// onDeadlineLocked handles lock expiry, scheduled delivery, message expiry and forwarding retries.
+func (m *message) onDeadlineLocked(now time.Time) {
 	s := m.home
 	switch {
 	case m.locked:
-		s.lockEndedLocked(m, now)
+		s.expireLockLocked(m, now)
 	case m.state == scheduled:
 		s.entity.activateLocked(m, now)
 	default:
-		s.settleDownLocked(m, now) // its life has ended, or it is to be forwarded
+		s.requeueLocked(m, now) // expired, or due for a forwarding retry
 	}
 	s.dispatchLocked(now)
 }
 
-// lockEndedLocked counts a delivery that was never settled. The client is told nothing.
-func (s *store) lockEndedLocked(m *message, now time.Time) {
+// expireLockLocked counts an unsettled delivery as failed. The client is not notified.
+func (s *store) expireLockLocked(m *message, now time.Time) {
 	s.recordLocked(effect(history.LockExpired), m)
 	s.unlockLocked(m)
-	s.failedLocked(m, now)
+	s.failDeliveryLocked(m, now)
 }
 
-// failedLocked counts a delivery without success, and dead-letters the message when there have been
-// enough.
-func (s *store) failedLocked(m *message, now time.Time) {
-	if s.dead { // dead letters are not counted, or they would have nowhere to go
-		s.settleDownLocked(m, now)
+// failDeliveryLocked counts a failed delivery and dead-letters m at MaxDeliveryCount.
+func (s *store) failDeliveryLocked(m *message, now time.Time) {
+	if s.dead { // MaxDeliveryCount does not apply in a dead-letter queue
+		s.requeueLocked(m, now)
 		return
 	}
 	m.failed++
 	if limit := s.entity.cfg.MaxDeliveryCount; int(m.failed) >= limit {
-		s.entity.buryLocked(m, "MaxDeliveryCountExceeded",
+		s.entity.deadLetterLocked(m, "MaxDeliveryCountExceeded",
 			"Message could not be consumed after "+strconv.Itoa(limit)+" delivery attempts.",
 			now)
 		return
 	}
-	s.settleDownLocked(m, now)
+	s.requeueLocked(m, now)
 }
 
-// activateLocked lets a scheduled message arrive.
+// activateLocked enqueues a scheduled message that is due.
 func (e *entity) activateLocked(m *message, now time.Time) {
 	e.main.removeLocked(m)
 	e.arriveLocked(m, now)
@@ -71,7 +70,7 @@ func (s *store) expireLocked(m *message, now time.Time) bool {
 
 	for _, m := range expired {
 		if s.entity.cfg.DeadLetteringOnMessageExpiration {
-			s.entity.buryLocked(m, "TTLExpiredException", "The message expired and was dead lettered.", now)
+			s.entity.deadLetterLocked(m, "TTLExpiredException", "The message expired and was dead lettered.", now)
 			continue
 		}
 		s.recordLocked(effect(history.Expired), m)
@@ -81,8 +80,8 @@ func (s *store) expireLocked(m *message, now time.Time) bool {
 	return true
 }
 
-// buryLocked moves a message to the dead-letter queue for a reason of the broker's own.
-func (e *entity) buryLocked(m *message, reason, description string, now time.Time) {
+// deadLetterLocked dead-letters m with a system-generated reason.
+func (e *entity) deadLetterLocked(m *message, reason, description string, now time.Time) {
 	application, err := m.modified(deadLetterProperties(reason, description))
 	if err == nil {
 		e.replaceApplicationLocked(m, application)
@@ -108,6 +107,6 @@ func (e *entity) moveToDeadLocked(m *message, reason string, now time.Time) {
 	e.main.removeLocked(m)
 	m.source = e.cfg.Name
 	e.dead.addLocked(m)
-	e.dead.settleDownLocked(m, now)
+	e.dead.requeueLocked(m, now)
 	e.dead.dispatchLocked(now)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// bubble runs a test in fake time, with a broker behind the in-memory door.
+// bubble runs f in a synctest bubble with a broker and an in-memory client.
 func bubble(t *testing.T, o servicebus.Options, f func(t *testing.T, w *env)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(t, start(t, o)) })
@@ -28,7 +28,7 @@ func requireCode(t *testing.T, code azservicebus.Code, err error) {
 	require.Equal(t, code, e.Code)
 }
 
-func TestLockExpiresSilentlyAndCountsTheDelivery(t *testing.T) {
+func TestLock_ExpiryCountsDelivery(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		r := w.receiver()
@@ -47,7 +47,7 @@ func TestLockExpiresSilentlyAndCountsTheDelivery(t *testing.T) {
 
 		ctx := within(t, 3*time.Second)
 		requireCode(t, azservicebus.CodeLockLost, r.CompleteMessage(ctx, first, nil))
-		require.NoError(t, r.CompleteMessage(ctx, first, nil), "the client library takes a refused message for a settled one")
+		require.NoError(t, r.CompleteMessage(ctx, first, nil), "the SDK treats a rejected settlement as settled")
 		byToken := &azservicebus.ReceivedMessage{LockToken: first.LockToken}
 		requireCode(t, azservicebus.CodeLockLost, r.CompleteMessage(within(t, 3*time.Second), byToken, nil))
 		requireCode(t, azservicebus.CodeLockLost, r.RenewMessageLock(within(t, 3*time.Second), byToken, nil))
@@ -58,7 +58,7 @@ func TestLockExpiresSilentlyAndCountsTheDelivery(t *testing.T) {
 	})
 }
 
-func TestSettlingAfterExpiryFailsForEveryVerb(t *testing.T) {
+func TestSettle_FailsAfterExpiry(t *testing.T) {
 	for name, settle := range verbs() {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
@@ -96,7 +96,7 @@ func verbs() map[string]settleFunc {
 	}
 }
 
-func TestSettlingWorksFromEverywhere(t *testing.T) {
+func TestSettle_WorksFromAnyLink(t *testing.T) {
 	want := map[string]struct {
 		counts servicebus.Counts
 		op     string
@@ -128,7 +128,7 @@ func TestSettlingWorksFromEverywhere(t *testing.T) {
 			synctest.Wait()
 			return r, m
 		},
-		"by lock token after the connection was cut": func(t *testing.T, w *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage) {
+		"by lock token after the connection was dropped": func(t *testing.T, w *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage) {
 			w.DropConnections()
 			synctest.Wait()
 			require.Zero(t, w.Connections())
@@ -169,7 +169,7 @@ func TestSettlingWorksFromEverywhere(t *testing.T) {
 	}
 }
 
-func TestRenewedLockHoldsFromTheRenewalOn(t *testing.T) {
+func TestRenew_ExtendsFromNow(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		r := w.receiver()
@@ -191,7 +191,7 @@ func TestRenewedLockHoldsFromTheRenewalOn(t *testing.T) {
 	})
 }
 
-func TestDeliveriesWithoutSuccessEndInTheDeadLetterQueue(t *testing.T) {
+func TestDelivery_DeadLettersAtMaxCount(t *testing.T) {
 	for name, fail := range map[string]func(*testing.T, *azservicebus.Receiver, *azservicebus.ReceivedMessage){
 		"by abandoning": func(t *testing.T, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) {
 			require.NoError(t, r.AbandonMessage(within(t, time.Minute), m, nil))
@@ -221,11 +221,10 @@ func TestDeliveriesWithoutSuccessEndInTheDeadLetterQueue(t *testing.T) {
 	}
 }
 
-func TestReleaseGivesBackWithoutCounting(t *testing.T) {
+func TestRelease_KeepsDeliveryCount(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		r := w.receiver()
-		// Credit is left over from a call that found nothing, so that the client releases what
-		// arrives later.
+		// An empty receive leaves credit on the link, so the SDK releases the next message.
 		_, err := r.ReceiveMessages(within(t, time.Second), 5, nil)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		w.send(message("m1", "{}"))
@@ -237,7 +236,7 @@ func TestReleaseGivesBackWithoutCounting(t *testing.T) {
 	})
 }
 
-func TestDeadLettersAreNotCountedAndDoNotExpire(t *testing.T) {
+func TestDeadLetter_HasNoCountOrExpiry(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		r := w.receiver()
@@ -266,7 +265,7 @@ func TestDeadLettersAreNotCountedAndDoNotExpire(t *testing.T) {
 	})
 }
 
-func TestDeadLetterReasonIsBoundedAndPropertiesToModifyWin(t *testing.T) {
+func TestDeadLetter_LimitsAndOverridesReason(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		r := w.receiver()
@@ -291,7 +290,7 @@ func TestDeadLetterReasonIsBoundedAndPropertiesToModifyWin(t *testing.T) {
 	})
 }
 
-func TestSeveralLocksAreRenewedTogetherOrNotAtAll(t *testing.T) {
+func TestRenew_IsAtomic(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"), message("m2", "{}"))
 		r := w.receiver()

@@ -10,17 +10,17 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// maxPeekBytes bounds the messages of one reply, in bytes; at least one message is always returned.
+// maxPeekBytes limits the size of a peek response. At least one message is always returned.
 const maxPeekBytes = 1 << 20
 
-// manage carries out a management operation. The service has others, for deleting in batches.
-// server-timeout is not enforced, because clients send 0 when little time is left.
+// manage executes a management operation. Azure's batch delete is not implemented. server-timeout
+// is not enforced, because clients send 0 when their deadline is near.
 func (b *Broker) manage(r *request) {
 	op, _ := r.property("operation").(string)
 	start := b.operations()[shortOperation(op)]
 	if start == nil {
-		b.refuse("management operation " + op)
-		r.answer(reply{status: http.StatusNotImplemented, condition: amqp.NotImplemented,
+		b.recordUnsupported("management operation " + op)
+		r.respond(reply{status: http.StatusNotImplemented, condition: amqp.NotImplemented,
 			description: "the embedded Service Bus does not implement the management operation " + op})
 		return
 	}
@@ -30,13 +30,13 @@ func (b *Broker) manage(r *request) {
 		need = Send
 	}
 	if err := peerOf(r.link).authorize(r.node, need); err != nil {
-		r.answer(failure(err))
+		r.respond(failure(err))
 		return
 	}
 
-	point, do, early := start(r)
-	if early != nil {
-		r.answer(*early)
+	point, do, earlyReply := start(r)
+	if earlyReply != nil {
+		r.respond(*earlyReply)
 		return
 	}
 
@@ -44,14 +44,14 @@ func (b *Broker) manage(r *request) {
 	var result reply
 	b.perform(step{
 		point: point, link: r.link,
-		do:     func() { result = do() },
-		answer: func() { r.answer(result) },
-		refuse: r.refused,
+		do:      func() { result = do() },
+		respond: func() { r.respond(result) },
+		refuse:  r.respondFault,
 	})
 }
 
-// An operation reads a request. It returns the point of the fault plan and what has the effect, or
-// the answer to a request that makes no sense.
+// An operation parses a request. It returns either a fault point and a function that applies the
+// request, or the response to an invalid request.
 type operation func(*request) (fault.Point, func() reply, *reply)
 
 func (b *Broker) operations() map[string]operation {
@@ -72,16 +72,16 @@ func (b *Broker) operations() map[string]operation {
 	}
 }
 
-func early(r reply) (fault.Point, func() reply, *reply) { return fault.Point{}, nil, &r }
+func earlyReply(r reply) (fault.Point, func() reply, *reply) { return fault.Point{}, nil, &r }
 
 func (b *Broker) renewLocks(r *request) (fault.Point, func() reply, *reply) {
 	s := r.node.store
 	tokens := uuids(r.field("lock-tokens"))
 	if len(tokens) == 0 {
-		return early(badRequest("renew-lock needs lock-tokens, an array of uuid"))
+		return earlyReply(badRequest("renew-lock needs lock-tokens, an array of uuid"))
 	}
 	if s.sessions != nil {
-		return early(badRequest("the lock of a message of a session is the session's: %s", s.path))
+		return earlyReply(badRequest("cannot renew a message lock in %s; renew the session lock instead", s.path))
 	}
 
 	return fault.Point{Op: history.Renew, Key: s.keyOf(tokens[0])}, func() reply {
@@ -98,7 +98,7 @@ func (b *Broker) updateDisposition(r *request) (fault.Point, func() reply, *repl
 	tokens := uuids(r.field("lock-tokens"))
 	status, _ := r.field("disposition-status").(string)
 	changes, _ := r.field("properties-to-modify").(amqp.Map)
-	v := verdict{changes: changes}
+	v := settlement{changes: changes}
 	switch status {
 	case "completed":
 		v.op = history.Complete
@@ -108,11 +108,11 @@ func (b *Broker) updateDisposition(r *request) (fault.Point, func() reply, *repl
 		v.op = history.Defer
 	case "suspended":
 		v.op = history.DeadLetter
-		v.changes, v.reason = suspended(r, changes)
+		v.changes, v.reason = deadLetterChanges(r, changes)
 	}
 
 	if len(tokens) != 1 || v.op == "" {
-		return early(
+		return earlyReply(
 			badRequest("update-disposition needs one lock token and a known disposition-status, not %d and %q",
 				len(tokens), status),
 		)
@@ -126,8 +126,9 @@ func (b *Broker) updateDisposition(r *request) (fault.Point, func() reply, *repl
 	}, nil
 }
 
-// suspended adds reason and description to the properties to modify, which win.
-func suspended(r *request, changes amqp.Map) (amqp.Map, string) {
+// deadLetterChanges adds the dead-letter reason and description to changes, unless changes already
+// sets them.
+func deadLetterChanges(r *request, changes amqp.Map) (amqp.Map, string) {
 	reason, _ := r.field("deadletter-reason").(string)
 	description, _ := r.field("deadletter-description").(string)
 	all := amqp.Map{}
@@ -147,7 +148,7 @@ func (b *Broker) peek(r *request) (fault.Point, func() reply, *reply) {
 	from, _ := r.field("from-sequence-number").(int64)
 	count, _ := r.field("message-count").(int32)
 	if count < 1 {
-		return early(badRequest("peek-message needs a message-count of at least 1"))
+		return earlyReply(badRequest("peek-message needs a message-count of at least 1"))
 	}
 	session, one := r.field("session-id").(string)
 	return fault.Point{Op: history.Peek, Key: s.path}, func() reply {
@@ -156,7 +157,7 @@ func (b *Broker) peek(r *request) (fault.Point, func() reply, *reply) {
 	}, nil
 }
 
-// peek returns the encodings of messages in any state that f selects, from a sequence number on.
+// peek returns the encoded messages, in any state, that match f, starting at sequence number from.
 func (s *store) peek(from int64, count int, f func(*message) bool) [][]byte {
 	s.entity.mu.Lock()
 	defer s.entity.mu.Unlock()
@@ -180,8 +181,8 @@ func (s *store) peek(from int64, count int, f func(*message) bool) [][]byte {
 	return found
 }
 
-// messagesReply returns messages, each with its lock token where there are tokens: only with it can
-// a client settle a message that it received by its sequence number.
+// messagesReply builds a response with messages and their lock tokens, if any. A client needs the
+// token to settle a message received by sequence number.
 func messagesReply(encoded [][]byte, tokens []amqp.UUID) reply {
 	if len(encoded) == 0 {
 		return reply{status: http.StatusNoContent, description: "No messages"}
@@ -202,7 +203,7 @@ func (b *Broker) receiveDeferred(r *request) (fault.Point, func() reply, *reply)
 	seqs := longs(r.field("sequence-numbers"))
 	mode, _ := r.field("receiver-settle-mode").(uint32)
 	if len(seqs) == 0 {
-		return early(badRequest("receive-by-sequence-number needs sequence-numbers, an array of long"))
+		return earlyReply(badRequest("receive-by-sequence-number needs sequence-numbers, an array of long"))
 	}
 
 	return fault.Point{Op: history.ReceiveDeferred, Key: s.keyAt(seqs[0])}, func() reply {
@@ -223,12 +224,12 @@ func (s *store) keyAt(seq int64) string {
 	return ""
 }
 
-// receiveDeferred locks deferred messages and returns their lock tokens, or deletes them when takes
-// is true; all of them or none.
+// receiveDeferred atomically locks deferred messages and returns their lock tokens, or deletes them
+// if receiveAndDelete is true.
 func (s *store) receiveDeferred(
 	r *request,
 	seqs []int64,
-	takes bool,
+	receiveAndDelete bool,
 ) (encoded [][]byte, tokens []amqp.UUID, err *amqp.Error) {
 	s.entity.mu.Lock()
 	defer s.entity.mu.Unlock()
@@ -255,16 +256,16 @@ func (s *store) receiveDeferred(
 	for _, seq := range seqs {
 		m := s.all.get(seq)
 		if m == nil || m.locked {
-			continue // the number was given twice
+			continue // duplicate sequence number
 		}
-		if !takes {
+		if !receiveAndDelete {
 			s.lockLocked(m, now)
 			tokens = append(tokens, m.token)
 		}
 
 		s.recordLocked(effect(history.ReceiveDeferred), m)
-		encoded = append(encoded, m.encodeTo(nil, !takes))
-		if takes {
+		encoded = append(encoded, m.encodeTo(nil, !receiveAndDelete))
+		if receiveAndDelete {
 			s.removeLocked(m)
 		}
 	}
@@ -273,8 +274,8 @@ func (s *store) receiveDeferred(
 }
 
 func (b *Broker) schedule(r *request) (fault.Point, func() reply, *reply) {
-	if err := r.node.store.direction(false); err != nil {
-		return early(failure(err))
+	if err := r.node.store.checkDirection(false); err != nil {
+		return earlyReply(failure(err))
 	}
 
 	list, _ := r.field("messages").(amqp.List)
@@ -285,16 +286,16 @@ func (b *Broker) schedule(r *request) (fault.Point, func() reply, *reply) {
 		encoded, _ := v.([]byte)
 		m, err := b.newMessage(encoded)
 		if err != nil {
-			return early(badRequest("a message cannot be decoded: %v", err))
+			return earlyReply(badRequest("a message cannot be decoded: %v", err))
 		}
 		ms = append(ms, m)
 	}
 
 	if len(ms) == 0 {
-		return early(badRequest("schedule-message needs messages"))
+		return earlyReply(badRequest("schedule-message needs messages"))
 	}
 	if err := b.checkProperties(ms); err != nil {
-		return early(failure(err))
+		return earlyReply(failure(err))
 	}
 
 	return fault.Point{Op: history.Schedule, Key: ms[0].key}, func() reply {
@@ -310,7 +311,7 @@ func (b *Broker) cancelScheduled(r *request) (fault.Point, func() reply, *reply)
 	s := r.node.store
 	seqs := longs(r.field("sequence-numbers"))
 	if len(seqs) == 0 {
-		return early(badRequest("cancel-scheduled-message needs sequence-numbers, an array of long"))
+		return earlyReply(badRequest("cancel-scheduled-message needs sequence-numbers, an array of long"))
 	}
 	return fault.Point{Op: history.CancelScheduled, Key: s.keyAt(seqs[0])}, func() reply {
 		if err := s.entity.cancel(seqs); err != nil {

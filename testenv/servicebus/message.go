@@ -10,18 +10,17 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// state is where a message is in its life, apart from being locked.
+// state is a message's lifecycle state. Locking is tracked separately.
 type state int32
 
-// The states, with the numbers that x-opt-message-state has for them.
+// The values match x-opt-message-state.
 const (
 	active    state = 0
 	deferred  state = 1
 	scheduled state = 2
 )
 
-// The annotations that the broker writes. What a sender puts under these names is dropped, except
-// where noted.
+// Annotations set by the broker. A sender's values for these keys are dropped, except where noted.
 const (
 	annSequence         amqp.Symbol = "x-opt-sequence-number"
 	annEnqueued         amqp.Symbol = "x-opt-enqueued-time"
@@ -30,43 +29,41 @@ const (
 	annEnqueuedSequence amqp.Symbol = "x-opt-enqueue-sequence-number"
 	annDeadLetterSource amqp.Symbol = "x-opt-deadletter-source"
 	annLockToken        amqp.Symbol = "x-opt-lock-token"
-	// annScheduled is the sender's, and passes.
+	// annScheduled is set by the sender and preserved.
 	annScheduled = "x-opt-scheduled-enqueue-time"
 )
 
-// A message is one stored message. Its fields are guarded by the namespace's mutex, but for those
-// that never change.
+// A message is one stored message. Its mutable fields are guarded by the namespace mutex.
 type message struct {
-	// key is the text of the MessageId, and id tells ids of different AMQP types apart. Both never
-	// change.
+	// key is the MessageId as a string; id also encodes its AMQP type. Both are immutable.
 	key, id string
 	hasID   bool
 
-	// What the sender wrote, encoded; properties, body and footer never change.
+	// The sender's encoded sections. properties, body and footer are immutable.
 	durable         bool
 	priority        *uint8
 	ttl             *uint32 // the effective time to live in milliseconds
-	annotations     []byte  // pairs
+	annotations     []byte  // key-value pairs
 	annotationCount int
-	delivery        []byte // the pairs of its delivery annotations
-	deliveryCount   int
+	delivery        []byte // delivery annotations, as key-value pairs
+	deliveryPairs   int
 	properties      []byte
 	application     []byte
 	body            []byte
 	footer          []byte
-	size            int64 // all bytes that are stored
+	size            int64 // total stored bytes
 
 	seq, firstSeq int64
 	enqueued      time.Time
 	expires       time.Time // zero: never
 	due           time.Time // when a scheduled message becomes active
-	hops          int       // how often it was forwarded
-	failed        uint32    // deliveries that ended without success: the delivery-count on the wire
+	hops          int       // number of times forwarded
+	failed        uint32    // failed deliveries; delivery-count on the wire
 	state         state
 	source        string // the entity from which it was dead-lettered
 
-	sessionID string   // of a message in an entity that requires sessions, and of its dead letter
-	session   *session // in the log of such an entity
+	sessionID string   // set if the entity requires sessions; kept when dead-lettered
+	session   *session // nil unless the current store has sessions
 
 	home        *store
 	locked      bool
@@ -77,7 +74,7 @@ type message struct {
 	readyIndex int
 }
 
-// newMessage takes an encoded message apart. The message keeps parts of b.
+// newMessage parses an encoded message. The result aliases b.
 func newMessage(b []byte) (*message, error) {
 	s, err := amqp.Split(b)
 	if err != nil {
@@ -106,7 +103,7 @@ func newMessage(b []byte) (*message, error) {
 	err = amqp.EachPair(s.DeliveryAnnotations, func(k, v []byte) error {
 		if name, _ := amqp.KeyText(k); amqp.Symbol(name) != annLockToken {
 			m.delivery = append(append(m.delivery, k...), v...)
-			m.deliveryCount++
+			m.deliveryPairs++
 		}
 		return nil
 	})
@@ -117,8 +114,8 @@ func newMessage(b []byte) (*message, error) {
 	return m, m.readAnnotations(s.Annotations)
 }
 
-// copy returns a message with the same content that no log holds. The parts are shared, since they
-// are replaced and never changed.
+// copy returns a copy of m that belongs to no store. Sections are shared, because they are replaced
+// rather than modified.
 func (m *message) copy() *message {
 	c := *m
 	c.seq = 0
@@ -131,10 +128,9 @@ func (m *message) copy() *message {
 	return &c
 }
 
-// newMessage takes an encoded message apart, and gives one without a message id an id of its own,
-// as the service does: the live tests of azservicebus and the transport tests of NServiceBus find
-// one on messages that were sent without. (A maintainer of an SDK once wrote that there is none;
-// with LeaveMessageIDNull it is so here.) An empty id stays empty.
+// newMessage parses an encoded message and, like Azure, assigns a message ID if it has none. The
+// azservicebus live tests and the NServiceBus transport tests both observe an assigned ID. An SDK
+// maintainer has stated the opposite; LeaveMessageIDNull emulates that. An empty ID stays empty.
 func (b *Broker) newMessage(encoded []byte) (*message, error) {
 	m, err := newMessage(encoded)
 	if err != nil || b.opts.LeaveMessageIDNull || m.hasID {
@@ -150,8 +146,8 @@ func (b *Broker) newMessage(encoded []byte) (*message, error) {
 	return m, nil
 }
 
-// idText returns the text of a message id, and a text that is also distinct between types. No id
-// and an empty one have no distinct text, because duplicate detection passes them over.
+// idText returns a message ID as a string, and a second form that is unique across AMQP types. Both
+// are empty for a missing or empty ID, which duplicate detection ignores.
 func idText(id any) (text, distinct string) {
 	switch id := id.(type) {
 	case string:
@@ -173,8 +169,7 @@ func idText(id any) (text, distinct string) {
 	return "", ""
 }
 
-// readAnnotations keeps the sender's annotations in their encoding, and looks for the time of a
-// scheduled message.
+// readAnnotations keeps the sender's encoded annotations and extracts the scheduled enqueue time.
 func (m *message) readAnnotations(section []byte) error {
 	return amqp.EachPair(section, func(k, v []byte) error {
 		name, _ := amqp.KeyText(k)
@@ -197,29 +192,29 @@ func (m *message) readAnnotations(section []byte) error {
 	})
 }
 
-// limitLife sets the time to live that counts: the smaller one of the message's and the queue's.
-func (m *message) limitLife(now time.Time, longest time.Duration) {
-	life := longest
+// applyTTL sets the effective time to live: the smaller of the message's and the entity's.
+func (m *message) applyTTL(now time.Time, limit time.Duration) {
+	ttl := limit
 	if m.ttl != nil && *m.ttl > 0 {
-		life = min(life, time.Duration(*m.ttl)*time.Millisecond)
+		ttl = min(ttl, time.Duration(*m.ttl)*time.Millisecond)
 	}
 	m.ttl, m.expires = nil, time.Time{}
-	if life == Forever {
+	if ttl == Forever {
 		return
 	}
-	ms := uint32(min(life.Milliseconds(), math.MaxUint32))
+	ms := uint32(min(ttl.Milliseconds(), math.MaxUint32))
 	m.ttl = &ms
-	m.expires = now.Add(life)
+	m.expires = now.Add(ttl)
 }
 
-// encodeTo appends the message as a receiver gets it. The sender's delivery annotations come back,
-// beside the lock token of a message that is delivered.
+// encodeTo appends the message as delivered to a receiver, including the sender's delivery
+// annotations and, if withToken is true, the lock token.
 func (m *message) encodeTo(dst []byte, withToken bool) []byte {
 	dst = amqp.AppendHeader(dst,
 		amqp.Header{Durable: m.durable, Priority: m.priority, TTL: m.ttl, DeliveryCount: m.failed})
-	if withToken || m.deliveryCount > 0 {
+	if withToken || m.deliveryPairs > 0 {
 		d := amqp.NewMapSection(dst, amqp.SectionDeliveryAnnotations)
-		d.Raw(m.delivery, m.deliveryCount)
+		d.Raw(m.delivery, m.deliveryPairs)
 		if withToken {
 			_ = d.Put(annLockToken, m.token) // a uuid can always be encoded
 		}
@@ -237,7 +232,7 @@ func (m *message) encodeTo(dst []byte, withToken bool) []byte {
 	if m.locked {
 		a.Millis(annLockedUntil, m.lockedUntil.UnixMilli())
 	}
-	if m.state != active { // the live tests of azservicebus find no state on an ordinary delivery
+	if m.state != active { // the azservicebus live tests expect no state on a normal delivery
 		_ = a.Put(annState, int32(m.state)) // an int can always be encoded
 	}
 	if m.source != "" {
@@ -249,7 +244,7 @@ func (m *message) encodeTo(dst []byte, withToken bool) []byte {
 	return append(append(dst, m.body...), m.footer...)
 }
 
-// removed is the value of a property that is to go.
+// removed is a sentinel value that deletes a property.
 type removed struct{}
 
 // modified returns the application properties with changes applied; pairs that are not changed keep
@@ -278,8 +273,8 @@ func (m *message) modified(changes amqp.Map) ([]byte, error) {
 		if s, isSymbol := p.Key.(amqp.Symbol); isSymbol {
 			name, ok = string(s), true
 		}
-		if _, gone := p.Value.(removed); gone || !ok {
-			continue // application properties have names
+		if _, deleted := p.Value.(removed); deleted || !ok {
+			continue // deleted, or the key is not a string
 		}
 		if err := w.Put(name, p.Value); err != nil {
 			return nil, err

@@ -7,22 +7,21 @@ import (
 	"sync"
 )
 
-// A namespace holds the entities of a broker. One mutex guards everything in it, because messages
-// move between entities: from a topic to its subscriptions, from a queue to its dead letters. A
-// method whose name ends in Locked wants it held. The order of locks is the namespace's, then a
-// peer's or a connection's.
+// A namespace holds a broker's entities. One mutex guards them all, because messages move between
+// entities. Methods whose names end in Locked require it. Acquire it before any peer or connection
+// mutex.
 type namespace struct {
 	mu     sync.Mutex
 	closed bool
-	agenda
+	scheduler
 	entities map[string]*entity // by lower-case path
 }
 
 func newNamespace() *namespace {
-	return &namespace{agenda: newAgenda(), entities: map[string]*entity{}}
+	return &namespace{scheduler: newScheduler(), entities: map[string]*entity{}}
 }
 
-// close ends the timer. Nothing changes any more.
+// close stops the timer and all further deadline processing.
 func (n *namespace) close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -32,8 +31,7 @@ func (n *namespace) close() {
 	}
 }
 
-// lookup returns the log at a lower-case path: of an entity, or of its dead letters. It returns nil
-// when there is none.
+// lookup returns the store of the entity or dead-letter queue at a lower-case path, or nil.
 func (n *namespace) lookup(path string) *store {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -47,7 +45,7 @@ func (n *namespace) lookup(path string) *store {
 	return nil
 }
 
-// all returns the entities in the order of their paths.
+// all returns the entities, sorted by path.
 func (n *namespace) all() []*entity {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -11,16 +11,16 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// The shared access key that the official emulator uses and every example on the web shows.
+// The official emulator's well-known shared access key.
 const (
 	EmulatorKeyName = "RootManageSharedAccessKey"
 	EmulatorKey     = "SAS_KEY_VALUE"
 )
 
-// Rights are the claims of a token, or what an entity lets anyone do.
+// Rights is a set of access rights, granted by a token or allowed on an entity.
 type Rights int
 
-// The rights. Manage contains the others.
+// Access rights. Manage includes Listen and Send.
 const (
 	Listen Rights = 1 << iota
 	Send
@@ -32,28 +32,26 @@ const (
 type Key struct {
 	Name   string
 	Secret string
-	// Rights are what a token signed with the key may do. Defaults to Manage.
+	// Rights are granted to tokens signed with the key. Defaults to Manage.
 	Rights Rights
 }
 
-// Options configures a [Broker]. The zero value of a field means its default.
+// Options configures a [Broker]. Zero-valued fields use their defaults.
 type Options struct {
-	// Config has the queues.
+	// Config declares the queues, topics and subscriptions.
 	Config Config
-	// Keys sign the tokens that are accepted. Defaults to the official emulator's key.
+	// Keys are the accepted signing keys. Defaults to the official emulator's key.
 	Keys []Key
-	// AcceptJWT accepts every token of type jwt that is not empty, for clients with a
-	// TokenCredential.
+	// AcceptJWT accepts any non-empty JWT, for clients that use a TokenCredential.
 	AcceptJWT bool
-	// Faults plans what goes wrong. Defaults to nothing.
+	// Faults is an optional fault injection plan.
 	Faults *fault.Plan
-	// History records what happens. Defaults to no record.
+	// History, if set, records every operation.
 	History *history.Log
-	// Logger receives one record for each refusal and for each connection that ends with an error.
-	// Defaults to none.
+	// Logger, if set, logs unsupported features and connection errors.
 	Logger *slog.Logger
-	// OnRefusal is called with every refusal, beside Logger and history. It must return soon.
-	// Defaults to nothing.
+	// OnRefusal, if set, is called whenever a client uses an unsupported feature. It must not
+	// block.
 	OnRefusal func(what string)
 	// MaxMessageSize limits a message or a batch, in bytes. A batch never exceeds 1 MB. Defaults to
 	// 262144, the limit of the Standard tier.
@@ -61,24 +59,23 @@ type Options struct {
 	// AcceptAnyProperty accepts application properties that Azure rejects: binary values, lists,
 	// maps and values over 32 KB.
 	AcceptAnyProperty bool
-	// SenderCredit is how many messages a sender may have under way. Defaults to 1000. A small
-	// number makes a slow broker.
+	// SenderCredit is the number of messages that a sender may have in flight. Defaults to 1000.
+	// Use a small value to simulate a slow broker.
 	SenderCredit int
 	// WithholdCredit gives senders no credit at all, until [Broker.GrantCredit].
 	WithholdCredit bool
-	// IdleLinkTimeout detaches a receiver or sender over which nothing has passed for so long, with
-	// amqp:link:detach-forced. Service Bus does so after 10 minutes. Defaults to never.
+	// IdleLinkTimeout detaches a receiver or sender that has been idle for this long, with
+	// amqp:link:detach-forced. Azure does so after 10 minutes. Defaults to no timeout.
 	IdleLinkTimeout time.Duration
-	// IdleTimeout closes a connection whose client sends nothing for so long. Defaults to 4
+	// IdleTimeout closes a connection whose client sends nothing for this long. Defaults to 4
 	// minutes.
 	IdleTimeout time.Duration
-	// OneCBSLink refuses a second pair of $cbs links on one connection with amqp:not-allowed, as
-	// Service Bus does.
+	// OneCBSLink rejects a second pair of $cbs links on one connection with amqp:not-allowed, as
+	// Azure does.
 	OneCBSLink bool
-	// LeaveMessageIDNull leaves a message that was sent without a message id without one. By
-	// default it gets one.
+	// LeaveMessageIDNull disables assigning an ID to messages sent without one.
 	LeaveMessageIDNull bool
-	// RepeatAnswers sends every answer to a settlement twice.
+	// RepeatAnswers sends every settlement response twice.
 	RepeatAnswers bool
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// A peer is what the broker knows of one connection.
+// A peer is the broker's state for one connection.
 type peer struct {
 	broker *Broker
 	conn   *amqp.Conn
@@ -43,7 +43,7 @@ func (p *peer) close() {
 	}
 }
 
-// nodeKind is what is at an address.
+// nodeKind is the type of node at an address.
 type nodeKind int
 
 const (
@@ -52,17 +52,17 @@ const (
 	nodeCBS
 )
 
-// A node is what one link is attached to.
+// A node is the endpoint to which a link is attached.
 type node struct {
-	kind  nodeKind
-	path  string // lower case, without the management suffix
-	store *store // nil for $cbs
-	line  line
-	used  atomic.Int64 // Unix nanoseconds
-	idle  *time.Timer  // nil without an idle time-out; guarded by the peer's mutex
+	kind      nodeKind
+	path      string // lower case, without the management suffix
+	store     *store // nil for $cbs
+	sequencer sequencer
+	used      atomic.Int64 // Unix nanoseconds
+	idle      *time.Timer  // nil without an idle time-out; guarded by the peer's mutex
 }
 
-// touch tells that something has passed over the link.
+// touch records activity on the link.
 func (n *node) touch() { n.used.Store(time.Now().UnixNano()) }
 
 func (n *node) stop() {
@@ -76,8 +76,8 @@ func nodeOf(l *amqp.Link) *node {
 	return n
 }
 
-// add registers an attached link, and watches it for being idle. It reports false when the
-// connection has ended.
+// add registers an attached link and starts its idle timer. It returns false if the connection is
+// closed.
 func (p *peer) add(l *amqp.Link, n *node) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -119,7 +119,7 @@ func (p *peer) checkIdle(l *amqp.Link, n *node, limit time.Duration) {
 	}
 }
 
-// touchNamed tells that a management request was sent on behalf of a link.
+// touchNamed records activity on the link associated with a management request.
 func (p *peer) touchNamed(name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -144,12 +144,12 @@ func (p *peer) links(f func(*amqp.Link, *node) bool) []*amqp.Link {
 	return ls
 }
 
-// A replyLink sends replies, and keeps them until the client gives credit, which may come after the
-// request.
+// A replyLink sends responses. It buffers them until the client grants credit, which may happen
+// after the request.
 type replyLink struct {
 	link    *amqp.Link
 	node    *node
-	address string // of its target, which the client chooses freely
+	address string // target address, chosen by the client
 	settled bool
 	mu      sync.Mutex
 	waiting [][]byte // guarded by mu
@@ -160,11 +160,11 @@ func (r *replyLink) send(payload []byte) {
 	r.mu.Lock()
 	r.waiting = append(r.waiting, payload)
 	r.mu.Unlock()
-	r.pump()
+	r.flush()
 }
 
-// pump sends what waits, as far as there is credit.
-func (r *replyLink) pump() {
+// flush sends buffered responses while there is credit.
+func (r *replyLink) flush() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for len(r.waiting) > 0 && r.link.Reserve() {
@@ -179,18 +179,18 @@ func (r *replyLink) pump() {
 	}
 }
 
-// replyLink returns the link over which a request is answered: the one of its session whose target
-// address the request names. JavaScript gives its link at $cbs no target address and names the link
-// itself, and Python names nothing: then it is the link of that name, or else the one from the node
-// that was asked.
-func (p *peer) replyLink(asked *amqp.Link, n *node, replyTo string) *replyLink {
+// replyLink returns the link on which to respond: the one in the request's AMQP session whose
+// target address is replyTo. It falls back to the link named replyTo, because the JavaScript SDK
+// sets no target address on $cbs, and then to a link from the same node, because the Python SDK
+// sends no reply-to.
+func (p *peer) replyLink(requestLink *amqp.Link, n *node, replyTo string) *replyLink {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	var named, same *replyLink
 	for _, r := range p.reply {
 		switch {
-		case r.link.Session() != asked.Session():
+		case r.link.Session() != requestLink.Session():
 		case replyTo != "" && r.address == replyTo:
 			return r
 		case replyTo != "" && r.link.Name() == replyTo:

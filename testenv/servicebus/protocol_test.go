@@ -26,7 +26,7 @@ func (c *rawClient) receive(address string, credit int32) *goamqp.Receiver {
 	return r
 }
 
-func TestConnectionLivesWhileNothingHappens(t *testing.T) {
+func TestConnection_HeartbeatsKeepItOpen(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c := w.raw()
 		r := c.receive("orders", 1)
@@ -36,7 +36,7 @@ func TestConnectionLivesWhileNothingHappens(t *testing.T) {
 	})
 }
 
-func TestSilentClientIsCutOff(t *testing.T) {
+func TestConnection_ClosesWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, servicebus.Options{IdleTimeout: time.Minute})
 		nc, err := w.Dial(context.Background())
@@ -49,7 +49,7 @@ func TestSilentClientIsCutOff(t *testing.T) {
 	})
 }
 
-func TestCreditIsObeyedAndDrained(t *testing.T) {
+func TestCredit_LimitsAndDrains(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		for i := range 10 {
 			_, err := w.Send("orders", amqp.Message{Properties: &amqp.Properties{MessageID: fmt.Sprint(i)}})
@@ -87,7 +87,7 @@ func TestCreditIsObeyedAndDrained(t *testing.T) {
 	})
 }
 
-func TestConsumersTakeTurns(t *testing.T) {
+func TestDelivery_IsRoundRobin(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		a, b := w.raw().receive("orders", 100), w.raw().receive("orders", 100)
 		synctest.Wait()
@@ -104,7 +104,7 @@ func TestConsumersTakeTurns(t *testing.T) {
 	})
 }
 
-func TestWindowOfTheSessionIsObeyed(t *testing.T) {
+func TestDelivery_RespectsSessionWindow(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		const messages = 300
 		body := bytes.Repeat([]byte("x"), 20_000) // forty frames of 512 bytes: the window of 5000 is used up twice
@@ -126,7 +126,7 @@ func TestWindowOfTheSessionIsObeyed(t *testing.T) {
 	})
 }
 
-func TestMessagesStayInTheQueueWhenTheClientDoesNotRead(t *testing.T) {
+func TestDelivery_AppliesBackpressure(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		body := make([]byte, 100_000)
 		for range 100 {
@@ -151,7 +151,7 @@ func TestMessagesStayInTheQueueWhenTheClientDoesNotRead(t *testing.T) {
 	})
 }
 
-func TestEveryOutcomeOfAForeignClientIsUnderstood(t *testing.T) {
+func TestSettle_SupportsEveryOutcome(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		for i := range 4 {
 			_, err := w.Send("orders", amqp.Message{Properties: &amqp.Properties{MessageID: fmt.Sprint(i)}})
@@ -182,7 +182,7 @@ func TestEveryOutcomeOfAForeignClientIsUnderstood(t *testing.T) {
 	})
 }
 
-func TestSettlingOnceForAllIsUnderstood(t *testing.T) {
+func TestSettle_ModeFirst(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		_, err := w.Send("orders", amqp.Message{})
 		require.NoError(t, err)
@@ -197,7 +197,7 @@ func TestSettlingOnceForAllIsUnderstood(t *testing.T) {
 	})
 }
 
-func TestSendersNeedNoAnswerWhenTheySaySo(t *testing.T) {
+func TestSend_Presettled(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c := w.raw()
 		s, err := c.session.NewSender(within(t, time.Minute), "orders", &goamqp.SenderOptions{SettlementMode: goamqp.SenderSettleModeSettled.Ptr()})
@@ -210,7 +210,7 @@ func TestSendersNeedNoAnswerWhenTheySaySo(t *testing.T) {
 	})
 }
 
-func TestChannelsAndHandlesAreUsedAgain(t *testing.T) {
+func TestConnection_ReusesChannelsAndHandles(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c := w.raw()
 		for range 300 {
@@ -229,7 +229,7 @@ func TestChannelsAndHandlesAreUsedAgain(t *testing.T) {
 	})
 }
 
-func TestSecondPairOfTokenLinksIsRefusedWhenAskedFor(t *testing.T) {
+func TestAttach_OneCBSLink(t *testing.T) {
 	bubble(t, servicebus.Options{OneCBSLink: true}, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		require.Len(t, take(t, w.receiver(), 1), 1)
@@ -243,7 +243,7 @@ func TestSecondPairOfTokenLinksIsRefusedWhenAskedFor(t *testing.T) {
 	})
 }
 
-func TestLinkWithoutATokenIsRefused(t *testing.T) {
+func TestAttach_RequiresToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, servicebus.Options{})
 		nc, err := w.Dial(context.Background())
@@ -260,7 +260,7 @@ func TestLinkWithoutATokenIsRefused(t *testing.T) {
 	})
 }
 
-func TestSASLIsNeededAndItsMechanismsAreThoseOfTheService(t *testing.T) {
+func TestSASL_RequiresSupportedMechanism(t *testing.T) {
 	for name, o := range map[string]*goamqp.ConnOptions{
 		"no SASL": {}, "external": {SASLType: goamqp.SASLTypeExternal("")},
 	} {
@@ -278,7 +278,7 @@ func TestSASLIsNeededAndItsMechanismsAreThoseOfTheService(t *testing.T) {
 	}
 }
 
-func TestManyReceiversAndSendersAtOnceOverSockets(t *testing.T) {
+func TestServe_ConcurrentClients(t *testing.T) {
 	w := open(t, servicebus.Options{})
 	const clients, each = 4, 200
 	errs := make(chan error, 2*clients)

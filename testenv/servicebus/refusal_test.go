@@ -13,12 +13,12 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-func TestWhatIsNotImplementedIsRefusedLoudly(t *testing.T) {
+func TestAttach_ReportsUnsupportedFeature(t *testing.T) {
 	for name, tt := range map[string]struct {
-		ask  func(t *testing.T, w *env) error
-		want string
+		request func(t *testing.T, w *env) error
+		want    string
 	}{
-		"the transfer dead-letter queue": {want: "transfer dead-letter", ask: func(t *testing.T, w *env) error {
+		"the transfer dead-letter queue": {want: "transfer dead-letter", request: func(t *testing.T, w *env) error {
 			_, err := receiverOf(t, w.client, &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueTransfer}).ReceiveMessages(within(t, time.Minute), 1, nil)
 			return err
 		}},
@@ -26,7 +26,7 @@ func TestWhatIsNotImplementedIsRefusedLoudly(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 				begin := time.Now()
-				err := tt.ask(t, w)
+				err := tt.request(t, w)
 				require.ErrorContains(t, err, "does not implement "+tt.want)
 				require.Less(t, time.Since(begin), time.Second, "the client must not try again")
 				require.Len(t, w.Refusals(), 1)
@@ -37,7 +37,7 @@ func TestWhatIsNotImplementedIsRefusedLoudly(t *testing.T) {
 	}
 }
 
-func TestNothingCanBeSentToADeadLetterQueue(t *testing.T) {
+func TestSend_RejectsDeadLetterQueue(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender(dlq, nil)
 		require.NoError(t, err)
@@ -45,11 +45,11 @@ func TestNothingCanBeSentToADeadLetterQueue(t *testing.T) {
 		var e *goamqp.Error
 		require.ErrorAs(t, err, &e)
 		require.Equal(t, goamqp.ErrCondNotAllowed, e.Condition)
-		require.Empty(t, w.Refusals(), "the service refuses it as well")
+		require.Empty(t, w.Refusals(), "Azure also rejects this")
 	})
 }
 
-func TestUnknownManagementOperationIsRefused(t *testing.T) {
+func TestManagement_RejectsInvalidRequests(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c := w.raw()
 		status, _ := c.call("orders/$management", map[string]any{"operation": "com.microsoft:get-rules"}, map[string]any{"top": int32(1)})
@@ -68,7 +68,7 @@ func TestUnknownManagementOperationIsRefused(t *testing.T) {
 	})
 }
 
-// rawClient is a client of the AMQP library below the SDK, on one session.
+// rawClient uses go-amqp directly, on one session.
 type rawClient struct {
 	t       *testing.T
 	conn    *goamqp.Conn

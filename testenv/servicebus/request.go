@@ -22,14 +22,13 @@ type request struct {
 	replyTo    string
 }
 
-// A reply answers a request.
+// A reply is the response to a request.
 type reply struct {
 	status      int
 	description string
 	// condition is the AMQP error condition of a failure.
 	condition string
-	// body is left out of the answer to a failure. An empty map would break clients, so that it
-	// becomes no value.
+	// body is omitted on failure. An empty map breaks clients, so it is sent as null.
 	body amqp.Map
 }
 
@@ -37,7 +36,7 @@ func ok(body amqp.Map) reply {
 	return reply{status: http.StatusOK, description: "OK", body: body}
 }
 
-// failure turns an error into the status with which management operations report it.
+// failure converts an AMQP error to a management response.
 func failure(err *amqp.Error) reply {
 	status := map[string]int{
 		condLockLost: http.StatusGone, condSessionLockLost: http.StatusGone, condNotFound: http.StatusNotFound, amqp.NotFound: http.StatusNotFound,
@@ -92,8 +91,8 @@ func (r *request) field(name string) any {
 	return v
 }
 
-// answer sends the reply over the link that the request names.
-func (r *request) answer(a reply) {
+// respond sends a on the request's reply link.
+func (r *request) respond(a reply) {
 	to := peerOf(r.link).replyLink(r.link, r.node, r.replyTo)
 	if to == nil {
 		r.broker.opts.Logger.LogAttrs(context.Background(), slog.LevelDebug, "reply link is gone",
@@ -129,13 +128,13 @@ func (r *request) answer(a reply) {
 	to.send(b)
 }
 
-// refused answers as the fault plan says.
-func (r *request) refused(a fault.Action) {
+// respondFault sends an injected error.
+func (r *request) respondFault(a fault.Action) {
 	if a.Status != 0 {
-		r.answer(plannedReply(a, http.StatusInternalServerError))
+		r.respond(injectedReply(a, http.StatusInternalServerError))
 		return
 	}
-	r.answer(failure(planned(a, amqp.InternalError)))
+	r.respond(failure(injectedError(a, amqp.InternalError)))
 }
 
 // longs reads an array or a list of long.

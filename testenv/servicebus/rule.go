@@ -11,22 +11,22 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/sqlrule"
 )
 
-// A Rule selects messages of a topic for a subscription, and may change the copies that it selects.
+// A Rule selects topic messages for a subscription and can modify the subscription's copies.
 type Rule struct {
 	Name string
 	// Filter selects messages. Defaults to all.
 	Filter Filter
-	// Action changes the copy: SET and REMOVE statements. The copy gets the property RuleName
-	// beside. Defaults to no change.
+	// Action holds optional SET and REMOVE statements to apply to the copy. A rule with an action
+	// also sets the RuleName property.
 	Action string
-	// ActionParameters are the values of names in the action that begin with @.
+	// ActionParameters holds the values of the action's @parameters.
 	ActionParameters map[string]any
 }
 
-// defaultRule is what a subscription gets for which no rule is asked.
+// defaultRule names the rule of a subscription created without rules.
 const defaultRule = "$Default"
 
-// A rule is a Rule that was parsed.
+// A rule is a compiled [Rule].
 type rule struct {
 	Rule
 	created time.Time
@@ -36,10 +36,10 @@ type rule struct {
 
 var ruleName = regexp.MustCompile(`^[^/\\?#@*]{1,50}$`)
 
-// newRule parses a rule. The error says what the service or this broker does not allow.
+// newRule validates and compiles a rule.
 func newRule(r Rule, now time.Time) (*rule, error) {
 	if !ruleName.MatchString(r.Name) {
-		return nil, fmt.Errorf(`a rule name has 1 to 50 characters, none of /\?#@*`)
+		return nil, fmt.Errorf(`a rule name must have 1 to 50 characters, none of /\?#@*`)
 	}
 	if r.Filter == nil {
 		r.Filter = TrueFilter{}
@@ -48,54 +48,54 @@ func newRule(r Rule, now time.Time) (*rule, error) {
 	parsed := &rule{Rule: r, created: now}
 	var err error
 	if parsed.selects, err = r.Filter.parse(); err != nil {
-		return nil, fmt.Errorf("the filter: %w", err)
+		return nil, fmt.Errorf("invalid filter: %w", err)
 	}
 	if r.Action == "" {
 		return parsed, nil
 	}
 
-	action, err := sqlrule.ParseAction(r.Action, plainValues(r.ActionParameters))
+	action, err := sqlrule.ParseAction(r.Action, normalizeValues(r.ActionParameters))
 	if err != nil {
-		return nil, fmt.Errorf("the action: %w", err)
+		return nil, fmt.Errorf("invalid action: %w", err)
 	}
 
 	parsed.action = &action
 	return parsed, nil
 }
 
-// rules are the rules of a subscription, in the order of their making.
+// rules holds a subscription's rules in creation order.
 type rules []*rule
 
-// newRules parses rules, and reports every fault.
+// newRules compiles rules and reports every problem.
 func newRules(list []Rule, now time.Time) (rules, []string) {
 	if len(list) == 0 {
 		list = []Rule{{Name: defaultRule}}
 	}
 
 	var rs rules
-	var faults []string
+	var problems []string
 	for _, r := range list {
 		parsed, err := newRule(r, now)
 		if err == nil && rs.find(r.Name) >= 0 {
-			err = fmt.Errorf("the name is used twice (names do not depend on case)")
+			err = fmt.Errorf("duplicate name (names are case-insensitive)")
 		}
 		if err != nil {
-			faults = append(faults, fmt.Sprintf("rule %q: %v", r.Name, err))
+			problems = append(problems, fmt.Sprintf("rule %q: %v", r.Name, err))
 			continue
 		}
 		rs = append(rs, parsed)
 	}
 
-	return rs, faults
+	return rs, problems
 }
 
-// find returns the index of the rule of a name, or -1.
+// find returns the index of the named rule, or -1.
 func (rs rules) find(name string) int {
 	return slices.IndexFunc(rs, func(r *rule) bool { return strings.EqualFold(r.Name, name) })
 }
 
-// copies returns the copies of a message that the rules ask for: one for all rules without an
-// action that select it, and one for each rule with an action.
+// copies returns the subscription's copies of m: one if any rule without an action matches, plus
+// one for each matching rule with an action.
 func (rs rules) copies(m *message) []*message {
 	original := newView(m)
 	var all []*message
@@ -121,7 +121,7 @@ func (rs rules) copies(m *message) []*message {
 	return all
 }
 
-// ruleError turns the error of a rule into what a client is told.
+// ruleError converts a rule validation error to an AMQP error.
 func ruleError(name string, err error) *amqp.Error {
 	return amqp.Errorf(amqp.InvalidField, "rule %q: %v", name, err)
 }

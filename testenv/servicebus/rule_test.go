@@ -13,12 +13,12 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// ruled returns options in which the subscription billing has rules.
-func ruled(rules ...servicebus.Rule) servicebus.Options {
+// withRules returns options in which the subscription billing has the given rules.
+func withRules(rules ...servicebus.Rule) servicebus.Options {
 	return events(func(_ *servicebus.Topic, b, _ *servicebus.Subscription) { b.Rules = rules })
 }
 
-// copiesOf returns what the subscription billing has, as its receiver gets it.
+// copiesOf returns snapshots of the messages at path.
 func (w *env) copiesOf(path string) []servicebus.Snapshot {
 	w.t.Helper()
 	ms, err := w.Messages(path)
@@ -26,7 +26,7 @@ func (w *env) copiesOf(path string) []servicebus.Snapshot {
 	return ms
 }
 
-func TestRuleSelectsMessages(t *testing.T) {
+func TestRule_FiltersMessages(t *testing.T) {
 	full := func() *azservicebus.Message {
 		m := message("m1", "{}")
 		m.Subject, m.CorrelationID, m.To, m.ReplyTo = text("created"), text("c1"), text("there"), text("back")
@@ -49,31 +49,31 @@ func TestRuleSelectsMessages(t *testing.T) {
 			Subject: "created", CorrelationID: "c1", To: "there", ReplyTo: "back", ContentType: "application/json", SessionID: "s1",
 			ReplyToSessionID: "rs1", MessageID: "m1",
 		}), true},
-		"one that differs":                   {correlation(servicebus.CorrelationFilter{Subject: "created", CorrelationID: "c2"}), false},
-		"text in another case":               {correlation(servicebus.CorrelationFilter{Subject: "Created"}), false},
-		"user properties of all types":       {correlation(servicebus.CorrelationFilter{Properties: map[string]any{"color": "blue", "amount": 40, "small": int64(7), "big": 9, "rate": 1.5, "paid": true}}), true},
-		"a user property of another type":    {correlation(servicebus.CorrelationFilter{Properties: map[string]any{"amount": "40"}}), false},
-		"a user property that is not there":  {correlation(servicebus.CorrelationFilter{Properties: map[string]any{"size": "1"}}), false},
-		"SQL on user properties":             {sql("color = 'blue' AND amount > 39.5 AND paid = TRUE AND Rate * 2 = 3"), true},
-		"SQL on system properties":           {sql("sys.Label = 'created' AND sys.Subject = 'created' AND sys.MessageId LIKE 'm_' AND sys.SessionId = 's1' AND sys.ContentType = 'application/json'"), true},
-		"SQL on what is not there":           {sql("size > 1"), false},
-		"SQL that asks whether it is there":  {sql("NOT EXISTS(size) AND none IS NULL AND EXISTS(none) AND sys.To IS NOT NULL"), true},
-		"SQL that is false":                  {sql("color = 'red' OR sys.CorrelationId IN ('c2', 'c3')"), false},
-		"SQL on other system text":           {sql("sys.To = 'there' AND sys.ReplyTo = 'back' AND sys.ReplyToSessionId = 'rs1' AND sys.CorrelationId = 'c1'"), true},
-		"SQL that compares a text to number": {sql("color = 1 OR color > 1"), false},
+		"one that differs":                {correlation(servicebus.CorrelationFilter{Subject: "created", CorrelationID: "c2"}), false},
+		"values are case-sensitive":       {correlation(servicebus.CorrelationFilter{Subject: "Created"}), false},
+		"user properties of all types":    {correlation(servicebus.CorrelationFilter{Properties: map[string]any{"color": "blue", "amount": 40, "small": int64(7), "big": 9, "rate": 1.5, "paid": true}}), true},
+		"a user property of another type": {correlation(servicebus.CorrelationFilter{Properties: map[string]any{"amount": "40"}}), false},
+		"missing user property":           {correlation(servicebus.CorrelationFilter{Properties: map[string]any{"size": "1"}}), false},
+		"SQL on user properties":          {sql("color = 'blue' AND amount > 39.5 AND paid = TRUE AND Rate * 2 = 3"), true},
+		"SQL on system properties":        {sql("sys.Label = 'created' AND sys.Subject = 'created' AND sys.MessageId LIKE 'm_' AND sys.SessionId = 's1' AND sys.ContentType = 'application/json'"), true},
+		"SQL on a missing property":       {sql("size > 1"), false},
+		"SQL existence checks":            {sql("NOT EXISTS(size) AND none IS NULL AND EXISTS(none) AND sys.To IS NOT NULL"), true},
+		"SQL that is false":               {sql("color = 'red' OR sys.CorrelationId IN ('c2', 'c3')"), false},
+		"SQL on other system properties":  {sql("sys.To = 'there' AND sys.ReplyTo = 'back' AND sys.ReplyToSessionId = 'rs1' AND sys.CorrelationId = 'c1'"), true},
+		"SQL comparing string and number": {sql("color = 1 OR color > 1"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, ruled(servicebus.Rule{Name: "r", Filter: tt.filter}), func(t *testing.T, w *env) {
+			bubble(t, withRules(servicebus.Rule{Name: "r", Filter: tt.filter}), func(t *testing.T, w *env) {
 				w.publish(full())
-				require.Len(t, w.copiesOf(audit), 1, "the other subscription has no rule of its own")
+				require.Len(t, w.copiesOf(audit), 1, "the other subscription has the default rule")
 				require.Equal(t, tt.want, len(w.copiesOf(billing)) == 1)
 			})
 		})
 	}
 }
 
-func TestRulesWithoutActionMakeOneCopyAndEachWithAnActionOneMore(t *testing.T) {
-	bubble(t, ruled(
+func TestRule_EachActionAddsCopy(t *testing.T) {
+	bubble(t, withRules(
 		servicebus.Rule{Name: "plain", Filter: servicebus.SQLFilter{Expression: "color = 'blue'"}},
 		servicebus.Rule{Name: "all"},
 		servicebus.Rule{Name: "tagged", Action: "SET tag = 'a' + color; SET color = 'red'; SET amount = amount + 1; REMOVE Paid"},
@@ -99,15 +99,15 @@ func TestRulesWithoutActionMakeOneCopyAndEachWithAnActionOneMore(t *testing.T) {
 	})
 }
 
-func TestActionMaySetTheMessageID(t *testing.T) {
-	bubble(t, ruled(servicebus.Rule{Name: "r", Action: "SET sys.MessageId = sys.MessageId + '-copy'"}), func(t *testing.T, w *env) {
+func TestRule_ActionSetsMessageID(t *testing.T) {
+	bubble(t, withRules(servicebus.Rule{Name: "r", Action: "SET sys.MessageId = sys.MessageId + '-copy'"}), func(t *testing.T, w *env) {
 		w.publish(message("m1", "{}"))
 		require.Equal(t, "m1-copy", w.copiesOf(billing)[0].Key)
 		require.Equal(t, "m1", w.copiesOf(audit)[0].Key)
 	})
 }
 
-// described takes apart a described list, whose Go type the library does not export.
+// described unpacks a described list, whose type go-amqp does not export.
 func described(v any) (descriptor any, fields []any) {
 	d := reflect.Indirect(reflect.ValueOf(v))
 	return d.FieldByName("Descriptor").Interface(), d.FieldByName("Value").Interface().([]any)
@@ -118,7 +118,7 @@ func manageRules(c *rawClient, op string, body map[string]any) *goamqp.Message {
 	return c.reply(billing+"/$management", map[string]any{"operation": "com.microsoft:" + op}, body)
 }
 
-func TestRulesAreManagedOverAMQP(t *testing.T) {
+func TestRule_ManagedOverAMQP(t *testing.T) {
 	bubble(t, events(nil), func(t *testing.T, w *env) {
 		c := w.raw()
 		do := func(want int32, op string, body map[string]any) {

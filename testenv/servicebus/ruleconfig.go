@@ -2,8 +2,7 @@ package servicebus
 
 import "encoding/json"
 
-// rule reads a rule of the official emulator's configuration. Its expressions are looked at by
-// [newRules].
+// rule reads a rule in the official emulator's format. [newRules] validates its expressions.
 func (p *configReader) rule(o object) Rule {
 	p.known(o, "Name", "Properties")
 	props := p.properties(o, "Action", "CorrelationFilter", "FilterType", "SqlFilter")
@@ -19,7 +18,7 @@ func (p *configReader) rule(o object) Rule {
 	case "Sql":
 		r.Filter = SQLFilter{Expression: p.expression(props, "SqlFilter")}
 	default:
-		p.fault(props.at("FilterType"), "%q is neither Correlation nor Sql", kind)
+		p.errorf(props.at("FilterType"), "%q is neither Correlation nor Sql", kind)
 	}
 	return r
 }
@@ -55,18 +54,18 @@ func (p *configReader) correlation(o object) CorrelationFilter {
 		case json.Number:
 			f.Properties[name] = numberOf(value)
 		default:
-			p.fault(o.at("Properties")+"."+name, "must be a string, a number, true or false")
+			p.errorf(o.at("Properties")+"."+name, "must be a string, a number, true or false")
 		}
 	}
 
 	return f
 }
 
-// numberOf returns a whole number as an int64, and another one as a float64.
+// numberOf returns n as an int64 if it is an integer, and otherwise as a float64.
 func numberOf(n json.Number) any {
 	if i, err := n.Int64(); err == nil {
 		return i
 	}
-	f, _ := n.Float64() // it is a number of JSON
+	f, _ := n.Float64() // the decoder has checked the syntax
 	return f
 }

@@ -27,7 +27,7 @@ const condExists = "com.microsoft:entity-already-exists"
 func onRules(r *request, do func(e *entity, name string) reply) (fault.Point, func() reply, *reply) {
 	e := r.node.store.entity
 	if e.kind != kindSubscription || r.node.store.dead {
-		return early(badRequest("only a subscription has rules, and %s is none", r.node.store.path))
+		return earlyReply(badRequest("%s is not a subscription; only subscriptions have rules", r.node.store.path))
 	}
 	name, _ := r.field("rule-name").(string)
 	return fault.Point{Op: history.ManageRules, Key: name}, func() reply {
@@ -147,7 +147,7 @@ func correlationOf(m amqp.Map) CorrelationFilter {
 	return f
 }
 
-// described is a rule as enumerate-rules returns it: filter, action, name and time of creation.
+// described encodes r for enumerate-rules: filter, action, name and creation time.
 func (r *rule) described() amqp.Described {
 	action := amqp.Described{Descriptor: describedEmptyAction, Value: amqp.List{}}
 	if r.Action != "" {

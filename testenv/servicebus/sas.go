@@ -13,9 +13,9 @@ import (
 // sasPrefix begins every shared access signature.
 const sasPrefix = "SharedAccessSignature "
 
-// verifySAS checks a shared access signature for an audience: a keyed hash over the resource and
-// the time of expiry, made with one of the keys. It returns what the key allows and until when, or
-// what is wrong in the words of the service.
+// verifySAS verifies a shared access signature, an HMAC of the resource and expiry, for an
+// audience. It returns the signing key's rights and the expiry, or an Azure-style error
+// description.
 func verifySAS(token, audience string, keys []Key, now time.Time) (Rights, time.Time, string) {
 	text, ok := strings.CutPrefix(token, sasPrefix)
 	if !ok {
@@ -68,12 +68,12 @@ func signatureBytes(s string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A plus sign that was not escaped has become a blank.
+	// QueryUnescape turned any unescaped plus sign into a space.
 	return base64.StdEncoding.DecodeString(strings.ReplaceAll(plain, " ", "+"))
 }
 
-// resourceCovers reports whether the resource of a token is the audience or a part of its path,
-// whatever the scheme.
+// resourceCovers reports whether a token's resource is the audience or one of its parents, ignoring
+// the scheme.
 func resourceCovers(escaped, audience string) bool {
 	plain, err := url.QueryUnescape(escaped)
 	if err != nil {
@@ -82,12 +82,12 @@ func resourceCovers(escaped, audience string) bool {
 	return covers(withoutScheme(plain), withoutScheme(audience))
 }
 
-// sasHost returns the host for which a token was signed. Clients reach the administration API under
-// another name than the one they sign for, because they know no port of it.
+// sasHost returns the host for which a token was signed. It can differ from the request's host,
+// because clients do not know the administration port when they sign.
 func sasHost(token string) string {
 	_, rest, _ := strings.Cut(token, "sr=")
 	escaped, _, _ := strings.Cut(rest, "&")
-	plain, _ := url.QueryUnescape(escaped) // what cannot be read is refused where the signature is checked
+	plain, _ := url.QueryUnescape(escaped) // verifySAS rejects malformed tokens
 	host, _, _ := strings.Cut(withoutScheme(plain), "/")
 	return host
 }
@@ -96,5 +96,5 @@ func withoutScheme(s string) string {
 	if _, rest, ok := strings.Cut(s, "://"); ok {
 		s = rest
 	}
-	return lower(s)
+	return normalizePath(s)
 }

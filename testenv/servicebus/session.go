@@ -6,32 +6,31 @@ import (
 	"time"
 )
 
-// The sessions of a queue or a subscription that requires them. Each message belongs to one, and
-// only the holder of a session gets its messages, in the order of their sequence numbers.
-// Invariants:
-//   - a session has at most one holder, a receiver link, and its messages are locked only while it
-//     has one;
-//   - a session is in line exactly when it has messages that can be delivered and no holder;
-//   - nobody waits while a session is in line.
+// sessions holds the sessions of a queue or subscription. Only a session's holder receives its
+// messages, in sequence number order. Invariants:
+//
+//   - a session has at most one holder, and its messages are locked only while it has one;
+//   - a session is in available exactly when it has deliverable messages and no holder;
+//   - waiting and available are never both non-empty.
 type sessions struct {
-	byID    map[string]*session
-	line    []*session // sessions that can be accepted, the one that became so first in front
-	waiting []*waiter  // receivers that want any session, the first in front
+	byID      map[string]*session
+	available []*session // sessions that can be accepted, oldest first
+	waiting   []*waiter  // receivers waiting for any session, oldest first
 }
 
-// A session is the messages of one session id, with a state of its own. It is forgotten when it has
-// no message, no state and no holder.
+// A session holds the messages and state for one session ID. It is deleted when it has no messages,
+// state or holder.
 type session struct {
-	alarm // rings when the lock ends
+	alarm // lock expiry
 	store *store
 	id    string
 
-	messages    int                // in the log, whatever their states
-	ready       heap[*message]     // those that can be delivered
-	held        map[int64]*message // those that the holder has locked, by sequence number
+	messages    int                // stored messages in any state
+	ready       heap[*message]     // deliverable messages
+	held        map[int64]*message // messages locked by the holder, by sequence number
 	holder      *consumer          // nil: the session is not locked
 	lockedUntil time.Time
-	sending     int // deliveries that the fault plan delays: what follows waits, to keep the order
+	sending     int // deliveries delayed by a fault; later ones wait, to preserve order
 
 	state   []byte // nil: none
 	updated time.Time
@@ -39,8 +38,8 @@ type session struct {
 
 func newSessions() *sessions { return &sessions{byID: map[string]*session{}} }
 
-// of returns the session of an id, which may be new.
-func (ss *sessions) of(s *store, id string) *session {
+// getOrCreate returns the session with the given ID, creating it if necessary.
+func (ss *sessions) getOrCreate(s *store, id string) *session {
 	n := ss.byID[id]
 	if n == nil {
 		n = &session{store: s, id: id, held: map[int64]*message{}, ready: newReady()}
@@ -49,7 +48,7 @@ func (ss *sessions) of(s *store, id string) *session {
 	return n
 }
 
-// readyLen is how many messages of all sessions can be delivered.
+// readyLen returns the number of deliverable messages in all sessions.
 func (ss *sessions) readyLen() int {
 	n := 0
 	for _, s := range ss.byID {
@@ -64,25 +63,25 @@ func (ss *sessions) list(f func(*session) bool) []string {
 	return slices.DeleteFunc(ids, func(id string) bool { return !f(ss.byID[id]) })
 }
 
-// reviewLocked puts a session in line or takes it out, or forgets it, after something about it has
-// changed.
-func (ss *sessions) reviewLocked(n *session, now time.Time) {
-	i := slices.Index(ss.line, n)
+// refreshLocked updates a session's availability after a change, and deletes the session if it is
+// unused.
+func (ss *sessions) refreshLocked(n *session, now time.Time) {
+	i := slices.Index(ss.available, n)
 	available := n.holder == nil && n.ready.len() > 0
 	switch {
 	case available && i < 0:
-		ss.line = append(ss.line, n)
+		ss.available = append(ss.available, n)
 		n.store.serveWaitingLocked(now)
 	case !available && i >= 0:
-		ss.line = slices.Delete(ss.line, i, i+1)
+		ss.available = slices.Delete(ss.available, i, i+1)
 	}
 	if n.holder == nil && n.messages == 0 && n.state == nil {
 		delete(ss.byID, n.id)
 	}
 }
 
-// beginLocked and doneLocked tell that a delivery is under way that the fault plan delays. Without
-// a session the order of deliveries is not kept.
+// beginLocked and doneLocked bracket a delivery that a fault delays. They do nothing on a nil
+// session, because only sessions guarantee delivery order.
 func (n *session) beginLocked() {
 	if n != nil {
 		n.sending++
@@ -95,7 +94,7 @@ func (n *session) doneLocked() {
 	}
 }
 
-// heldInOrder are the messages that the holder has locked, by sequence number.
+// heldInOrder returns the holder's locked messages, sorted by sequence number.
 func (n *session) heldInOrder() []*message {
 	ms := make([]*message, 0, len(n.held))
 	for _, seq := range slices.Sorted(maps.Keys(n.held)) {

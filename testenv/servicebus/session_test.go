@@ -18,13 +18,13 @@ import (
 
 // sessionful returns options with a queue that requires sessions, and whose locks last 30 seconds.
 func sessionful() servicebus.Options {
-	return with(func(q *servicebus.Queue) {
+	return withQueue(func(q *servicebus.Queue) {
 		q.RequiresSession, q.LockDuration, q.MaxDeliveryCount = true, 30*time.Second, 3
 	})
 }
 
-// of returns a message of a session.
-func of(session, id string) *azservicebus.Message {
+// sessionMessage returns a message with a session ID.
+func sessionMessage(session, id string) *azservicebus.Message {
 	m := message(id, "{}")
 	m.SessionID = &session
 	return m
@@ -63,10 +63,10 @@ func (w *env) sessions() map[string]servicebus.SessionSnapshot {
 	return all
 }
 
-func TestHolderGetsTheMessagesOfItsSessionInOrder(t *testing.T) {
+func TestSession_DeliversInOrder(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
 		for i := range 5 {
-			w.send(of("a", fmt.Sprint("a", i)), of("b", fmt.Sprint("b", i)))
+			w.send(sessionMessage("a", fmt.Sprint("a", i)), sessionMessage("b", fmt.Sprint("b", i)))
 		}
 
 		b := w.accept("b")
@@ -87,9 +87,9 @@ func TestHolderGetsTheMessagesOfItsSessionInOrder(t *testing.T) {
 	})
 }
 
-func TestAbandonedMessageComesAgainBeforeTheNextOfItsSession(t *testing.T) {
+func TestSession_RedeliversAbandonedFirst(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("a", "m1"), of("a", "m2"))
+		w.send(sessionMessage("a", "m1"), sessionMessage("a", "m2"))
 		r := w.accept("a")
 		for try := range 3 {
 			m := take(t, r, 1)[0]
@@ -102,9 +102,9 @@ func TestAbandonedMessageComesAgainBeforeTheNextOfItsSession(t *testing.T) {
 	})
 }
 
-func TestSessionHasOneHolder(t *testing.T) {
+func TestSession_HasOneHolder(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("a", "m1"))
+		w.send(sessionMessage("a", "m1"))
 		first := w.accept("a")
 		_, err := w.dial().AcceptSessionForQueue(within(t, time.Minute), "orders", "a", nil)
 		var e *goamqp.Error
@@ -115,9 +115,9 @@ func TestSessionHasOneHolder(t *testing.T) {
 	})
 }
 
-func TestNextSessionIsTheOneThatHasWaitedLongest(t *testing.T) {
+func TestAcceptNext_PicksOldestSession(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("b", "1"), of("a", "2"), of("c", "3"), of("b", "4"))
+		w.send(sessionMessage("b", "1"), sessionMessage("a", "2"), sessionMessage("c", "3"), sessionMessage("b", "4"))
 		var got []string
 		for range 3 {
 			got = append(got, w.acceptNext().SessionID())
@@ -126,7 +126,7 @@ func TestNextSessionIsTheOneThatHasWaitedLongest(t *testing.T) {
 	})
 }
 
-func TestNoSessionIsATimeoutAfterTheWaitOfTheClient(t *testing.T) {
+func TestAcceptNext_TimesOut(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
 		begin := time.Now()
 		_, err := w.client.AcceptNextSessionForQueue(within(t, 10*time.Second), "orders", nil)
@@ -135,14 +135,14 @@ func TestNoSessionIsATimeoutAfterTheWaitOfTheClient(t *testing.T) {
 		begin = time.Now()
 		_, err = w.client.AcceptNextSessionForQueue(context.Background(), "orders", nil)
 		requireCode(t, azservicebus.CodeTimeout, err)
-		require.Equal(t, 65*time.Second, time.Since(begin), "the service's own wait")
+		require.Equal(t, 65*time.Second, time.Since(begin), "default timeout")
 		require.Empty(t, w.sessions())
 	})
 }
 
-func TestWaitingReceiverGetsASessionAsSoonAsThereIsOne(t *testing.T) {
+func TestAcceptNext_WaitsForSession(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("a", "m1"))
+		w.send(sessionMessage("a", "m1"))
 		first := w.acceptNext()
 		accepted := make(chan string, 1)
 		go func() {
@@ -156,13 +156,13 @@ func TestWaitingReceiverGetsASessionAsSoonAsThereIsOne(t *testing.T) {
 
 		synctest.Wait()
 		require.Empty(t, accepted)
-		w.send(of("b", "m2"))
+		w.send(sessionMessage("b", "m2"))
 		require.Equal(t, "b", <-accepted)
 		require.Equal(t, "m1", take(t, first, 1)[0].MessageID)
 	})
 }
 
-func TestReceiverThatHasGoneGetsNoSession(t *testing.T) {
+func TestAcceptNext_SkipsDisconnectedReceiver(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
 		gone := make(chan error, 1)
 		other := w.dial()
@@ -174,14 +174,14 @@ func TestReceiverThatHasGoneGetsNoSession(t *testing.T) {
 		w.DropConnections()
 		require.Error(t, <-gone)
 		w.client = w.dial()
-		w.send(of("a", "m1"))
+		w.send(sessionMessage("a", "m1"))
 		require.Equal(t, "a", w.acceptNext().SessionID())
 	})
 }
 
-func TestLostSessionLockCountsTheDeliveriesAndFreesTheSession(t *testing.T) {
+func TestSession_ExpiryCountsDeliveries(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("a", "m1"), of("a", "m2"), of("a", "m3"))
+		w.send(sessionMessage("a", "m1"), sessionMessage("a", "m2"), sessionMessage("a", "m3"))
 		r := w.accept("a")
 		ms := take(t, r, 2)
 		require.NoError(t, r.CompleteMessage(within(t, time.Minute), ms[0], nil))
@@ -189,7 +189,7 @@ func TestLostSessionLockCountsTheDeliveriesAndFreesTheSession(t *testing.T) {
 		require.False(t, w.sessions()["a"].Locked)
 		links, err := w.Links("orders", servicebus.Receivers)
 		require.NoError(t, err)
-		require.Zero(t, links, "its receiver is told")
+		require.Zero(t, links, "the receiver is detached")
 		require.Equal(t, 2, w.sessions()["a"].Active)
 		require.Error(t, r.CompleteMessage(within(t, 3*time.Second), ms[1], nil), "the lock was lost")
 
@@ -197,21 +197,21 @@ func TestLostSessionLockCountsTheDeliveriesAndFreesTheSession(t *testing.T) {
 		require.NoError(t, err)
 		again := take(t, other, 2)
 		require.Equal(t, []string{"m2", "m3"}, idsOf(again))
-		require.Equal(t, []uint32{2, 1}, []uint32{again[0].DeliveryCount, again[1].DeliveryCount}, "only what was delivered counts")
+		require.Equal(t, []uint32{2, 1}, []uint32{again[0].DeliveryCount, again[1].DeliveryCount}, "only delivered messages count")
 		requireCode(t, azservicebus.CodeLockLost, other.CompleteMessage(within(t, time.Minute), &azservicebus.ReceivedMessage{LockToken: ms[1].LockToken}, nil))
 		require.Contains(t, w.ops(), history.SessionLockExpired)
 	})
 }
 
-func TestRenewedSessionLockKeepsTheMessages(t *testing.T) {
+func TestSession_RenewalExtendsMessageLocks(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("a", "m1"))
+		w.send(sessionMessage("a", "m1"))
 		r := w.accept("a")
 		m := take(t, r, 1)[0]
 		for range 5 {
 			time.Sleep(20 * time.Second)
 			require.NoError(t, r.RenewSessionLock(within(t, time.Minute), nil))
-			require.Equal(t, time.Now().Add(30*time.Second).UnixMilli(), w.copiesOf("orders")[0].LockedUntil.UnixMilli(), "what is locked under it too")
+			require.Equal(t, time.Now().Add(30*time.Second).UnixMilli(), w.copiesOf("orders")[0].LockedUntil.UnixMilli(), "message locks are extended too")
 			require.Equal(t, time.Now().Add(30*time.Second).UnixMilli(), r.LockedUntil().UnixMilli())
 		}
 		require.NoError(t, r.CompleteMessage(within(t, time.Minute), m, nil))
@@ -219,12 +219,12 @@ func TestRenewedSessionLockKeepsTheMessages(t *testing.T) {
 	})
 }
 
-func TestClosedSessionGivesItsMessagesBackUncounted(t *testing.T) {
+func TestSession_CloseKeepsDeliveryCounts(t *testing.T) {
 	for name, leave := range map[string]func(w *env, r *azservicebus.SessionReceiver){
 		"closed by its receiver": func(w *env, r *azservicebus.SessionReceiver) {
 			require.NoError(w.t, r.Close(within(w.t, time.Minute)))
 		},
-		"connection cut": func(w *env, _ *azservicebus.SessionReceiver) {
+		"connection dropped": func(w *env, _ *azservicebus.SessionReceiver) {
 			w.DropConnections()
 			synctest.Wait()
 			w.client = w.dial()
@@ -232,7 +232,7 @@ func TestClosedSessionGivesItsMessagesBackUncounted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, sessionful(), func(t *testing.T, w *env) {
-				w.send(of("a", "m1"), of("a", "m2"))
+				w.send(sessionMessage("a", "m1"), sessionMessage("a", "m2"))
 				r := w.accept("a")
 				require.Len(t, take(t, r, 2), 2)
 				leave(w, r)
@@ -244,7 +244,7 @@ func TestClosedSessionGivesItsMessagesBackUncounted(t *testing.T) {
 	}
 }
 
-func TestStateOfASession(t *testing.T) {
+func TestSession_StoresState(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
 		r := w.accept("a")
 		state := func(r *azservicebus.SessionReceiver) []byte {
@@ -256,7 +256,7 @@ func TestStateOfASession(t *testing.T) {
 		require.Nil(t, state(r))
 		require.NoError(t, r.SetSessionState(within(t, time.Minute), []byte("so far"), nil))
 		require.NoError(t, r.Close(within(t, time.Minute)))
-		require.Equal(t, []byte("so far"), w.sessions()["a"].State, "it stays without messages")
+		require.Equal(t, []byte("so far"), w.sessions()["a"].State, "state outlives the session's messages")
 		r = w.accept("a")
 		require.Equal(t, []byte("so far"), state(r))
 		require.NoError(t, r.SetSessionState(within(t, time.Minute), nil, nil))
@@ -268,7 +268,7 @@ func TestStateOfASession(t *testing.T) {
 	})
 }
 
-func TestSessionIsNotForAnotherConnection(t *testing.T) {
+func TestSession_RejectsOtherConnections(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
 		w.accept("a")
 		c := w.raw()
@@ -280,13 +280,13 @@ func TestSessionIsNotForAnotherConnection(t *testing.T) {
 			require.Equal(t, int32(410), status, op)
 		}
 		status, _ := c.call("orders/$management", map[string]any{"operation": "com.microsoft:renew-lock"}, map[string]any{"lock-tokens": []goamqp.UUID{{1}}})
-		require.Equal(t, int32(400), status, "messages have no locks of their own")
+		require.Equal(t, int32(400), status, "session messages cannot be renewed individually")
 	})
 }
 
-func TestSessionsAreListed(t *testing.T) {
+func TestSession_List(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("messages", "m1"))
+		w.send(sessionMessage("messages", "m1"))
 		r := w.accept("state")
 		require.NoError(t, r.SetSessionState(within(t, time.Minute), []byte("x"), nil))
 		require.NoError(t, r.Close(within(t, time.Minute)))
@@ -308,9 +308,9 @@ func TestSessionsAreListed(t *testing.T) {
 	})
 }
 
-func TestDeferredMessageOfASession(t *testing.T) {
+func TestSession_DeferredMessage(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("a", "m1"), of("b", "m2"))
+		w.send(sessionMessage("a", "m1"), sessionMessage("b", "m2"))
 		r := w.accept("a")
 		m := take(t, r, 1)[0]
 		require.NoError(t, r.DeferMessage(within(t, time.Minute), m, nil))
@@ -318,7 +318,7 @@ func TestDeferredMessageOfASession(t *testing.T) {
 		b := w.acceptNext()
 		require.Equal(t, "b", b.SessionID())
 		_, err := w.client.AcceptNextSessionForQueue(within(t, time.Second), "orders", nil)
-		requireCode(t, azservicebus.CodeTimeout, err) // a session of which all is deferred is not offered
+		requireCode(t, azservicebus.CodeTimeout, err) // a fully deferred session is not available
 		r = w.accept("a")
 		_, err = b.ReceiveDeferredMessages(within(t, time.Minute), []int64{*m.SequenceNumber}, nil)
 		require.Error(t, err, "it belongs to the other session")
@@ -330,7 +330,7 @@ func TestDeferredMessageOfASession(t *testing.T) {
 	})
 }
 
-func TestWhatSessionsRefuse(t *testing.T) {
+func TestSession_RejectsInvalidUse(t *testing.T) {
 	for name, tt := range map[string]struct {
 		o    servicebus.Options
 		do   func(w *env) error
@@ -345,7 +345,7 @@ func TestWhatSessionsRefuse(t *testing.T) {
 		"a session id that is too long": {sessionful(), func(w *env) error {
 			s, err := w.client.NewSender("orders", nil)
 			require.NoError(w.t, err)
-			return s.SendMessage(within(w.t, time.Minute), of(string(make([]byte, 129)), "m1"), nil)
+			return s.SendMessage(within(w.t, time.Minute), sessionMessage(string(make([]byte, 129)), "m1"), nil)
 		}, "com.microsoft:argument-out-of-range", "129 characters"},
 		"a receiver without a session": {sessionful(), func(w *env) error {
 			_, err := w.receiver().ReceiveMessages(within(w.t, time.Minute), 1, nil)
@@ -361,24 +361,24 @@ func TestWhatSessionsRefuse(t *testing.T) {
 				err := tt.do(w)
 				require.ErrorContains(t, err, string(tt.want))
 				require.ErrorContains(t, err, tt.text)
-				require.Empty(t, w.Refusals(), "the service refuses it as well")
+				require.Empty(t, w.Refusals(), "Azure also rejects this")
 			})
 		})
 	}
 }
 
-func TestEmptySessionIDIsASession(t *testing.T) {
+func TestSession_AllowsEmptyID(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("", "m1"))
+		w.send(sessionMessage("", "m1"))
 		r := w.accept("")
 		require.Equal(t, "", r.SessionID())
 		require.Equal(t, "", *take(t, r, 1)[0].SessionID)
 	})
 }
 
-func TestSubscriptionWithSessions(t *testing.T) {
+func TestSession_InSubscription(t *testing.T) {
 	bubble(t, events(func(_ *servicebus.Topic, b, _ *servicebus.Subscription) { b.RequiresSession = true }), func(t *testing.T, w *env) {
-		w.publish(of("a", "m1"), message("m2", "{}"), of("a", "m3"))
+		w.publish(sessionMessage("a", "m1"), message("m2", "{}"), sessionMessage("a", "m3"))
 		r, err := w.client.AcceptNextSessionForSubscription(within(t, time.Minute), "events", "billing", nil)
 		require.NoError(t, err)
 		require.Equal(t, []string{"m1", "m3"}, idsOf(take(t, r, 2)))
@@ -388,7 +388,7 @@ func TestSubscriptionWithSessions(t *testing.T) {
 	})
 }
 
-func TestDelayedDeliveryKeepsTheOrderOfItsSession(t *testing.T) {
+func TestSession_DelayKeepsOrder(t *testing.T) {
 	for name, rule := range map[string]*fault.Rule{
 		"before it is locked": fault.On(history.Lock).Key("m1").Before(fault.Wait(5 * time.Second)),
 		"after it is locked":  fault.On(history.Lock).Key("m1").After(fault.Wait(5 * time.Second)),
@@ -397,16 +397,16 @@ func TestDelayedDeliveryKeepsTheOrderOfItsSession(t *testing.T) {
 			o := sessionful()
 			o.Faults = fault.Script(rule)
 			bubble(t, o, func(t *testing.T, w *env) {
-				w.send(of("a", "m1"), of("a", "m2"), of("a", "m3"))
+				w.send(sessionMessage("a", "m1"), sessionMessage("a", "m2"), sessionMessage("a", "m3"))
 				require.Equal(t, []string{"m1", "m2", "m3"}, idsOf(take(t, w.accept("a"), 3)))
 			})
 		})
 	}
 }
 
-func TestLockOfASessionEndsByHand(t *testing.T) {
+func TestEndSessionLock_ExpiresLock(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("a", "m1"))
+		w.send(sessionMessage("a", "m1"))
 		r := w.accept("a")
 		take(t, r, 1)
 		require.NoError(t, w.EndSessionLock("orders", "a"))
@@ -415,11 +415,9 @@ func TestLockOfASessionEndsByHand(t *testing.T) {
 	})
 }
 
-// TestSessionEventsOfTheHistory holds that what happens to a session can be told from the history,
-// in order.
-func TestSessionEventsOfTheHistory(t *testing.T) {
+func TestSession_RecordsHistory(t *testing.T) {
 	bubble(t, sessionful(), func(t *testing.T, w *env) {
-		w.send(of("a", "m1"), of("a", "m2"))
+		w.send(sessionMessage("a", "m1"), sessionMessage("a", "m2"))
 		r := w.accept("a")
 		ms := take(t, r, 2)
 		require.NoError(t, r.CompleteMessage(within(t, time.Minute), ms[0], nil))

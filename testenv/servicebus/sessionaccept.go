@@ -8,20 +8,20 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// defaultSessionWait is how long a receiver waits for a session when it does not say so.
+// defaultSessionWait is how long a receiver waits for a session if it specifies no timeout.
 const defaultSessionWait = 65 * time.Second
 
-// A waiter is a receiver that wants the next session that can be accepted.
+// A waiter is a receiver waiting for the next available session.
 type waiter struct {
-	alarm // rings when it has waited long enough
+	alarm // accept timeout
 	store *store
 	c     *consumer
 }
 
-// fallDueLocked refuses a receiver for which there was no session.
-func (w *waiter) fallDueLocked(time.Time) {
-	w.store.forgetWaiterLocked(w)
-	refuseSession(
+// onDeadlineLocked rejects a receiver that timed out waiting for a session.
+func (w *waiter) onDeadlineLocked(time.Time) {
+	w.store.removeWaiterLocked(w)
+	rejectSession(
 		w.store,
 		w.c.link,
 		amqp.Errorf(condTimeout,
@@ -30,22 +30,22 @@ func (w *waiter) fallDueLocked(time.Time) {
 	)
 }
 
-// refuseSession tells a client that it gets no session.
-func refuseSession(s *store, l *amqp.Link, err *amqp.Error) {
+// rejectSession fails a request to accept a session.
+func rejectSession(s *store, l *amqp.Link, err *amqp.Error) {
 	s.recordLocked(history.Event{Op: history.AcceptSession, Error: err.Condition}, nil)
 	peerOf(l).remove(l)
 	l.Refuse(err)
 }
 
-// forgetWaiterLocked takes a receiver out of those that wait.
-func (s *store) forgetWaiterLocked(w *waiter) {
-	s.entity.watchLocked(w, time.Time{})
+// removeWaiterLocked removes w from the wait list and cancels its timeout.
+func (s *store) removeWaiterLocked(w *waiter) {
+	s.entity.setDeadlineLocked(w, time.Time{})
 	s.sessions.waiting = slices.DeleteFunc(s.sessions.waiting, func(o *waiter) bool { return o == w })
 }
 
-// sessionWanted reads the filter for a session from an attach: the id, or nil for any session. It
-// reports false without one.
-func sessionWanted(a amqp.Attach) (id *string, wanted bool) {
+// requestedSession returns the session ID in an attach frame's filter, or nil for the next
+// available session. wanted is false if there is no session filter.
+func requestedSession(a amqp.Attach) (id *string, wanted bool) {
 	if a.Source == nil {
 		return nil, false
 	}
@@ -59,19 +59,19 @@ func sessionWanted(a amqp.Attach) (id *string, wanted bool) {
 	return nil, wanted
 }
 
-// answerFilter returns the filter with the session that a receiver got, in the form in which it was
-// asked for: Go describes the value, and the other clients do not.
-func answerFilter(a amqp.Attach, id string) amqp.Map {
+// responseFilter returns the filter that names the accepted session, encoded like the request. The
+// Go SDK uses a described value; the other SDKs do not.
+func responseFilter(a amqp.Attach, id string) amqp.Map {
 	var value any = id
-	asked, _ := a.Source.Filter.Get(sessionFilter)
-	if d, ok := asked.(amqp.Described); ok {
+	requested, _ := a.Source.Filter.Get(sessionFilter)
+	if d, ok := requested.(amqp.Described); ok {
 		value = amqp.Described{Descriptor: d.Descriptor, Value: id}
 	}
 	return amqp.Map{{Key: amqp.Symbol(sessionFilter), Value: value}}
 }
 
-// fits says why a receiver that wants a session, or wants none, cannot be had here.
-func (s *store) fits(wantsSession bool) *amqp.Error {
+// checkSessionMode rejects a session receiver on an entity without sessions, and vice versa.
+func (s *store) checkSessionMode(wantsSession bool) *amqp.Error {
 	switch {
 	case s.sessions != nil && !wantsSession:
 		return amqp.Errorf(amqp.NotAllowed,
@@ -86,8 +86,8 @@ func (s *store) fits(wantsSession bool) *amqp.Error {
 	return nil
 }
 
-// acceptSession gives a receiver the session that it wants, now or when there is one, or refuses
-// it.
+// acceptSession locks the requested session for c, or rejects c if it is already locked. If id is
+// nil, c waits for the next available session.
 func (s *store) acceptSession(c *consumer, id *string, wait time.Duration) {
 	s.entity.mu.Lock()
 	defer s.entity.mu.Unlock()
@@ -97,14 +97,14 @@ func (s *store) acceptSession(c *consumer, id *string, wait time.Duration) {
 	if id == nil {
 		w := &waiter{store: s, c: c}
 		s.sessions.waiting = append(s.sessions.waiting, w)
-		s.entity.watchLocked(w, now.Add(wait))
+		s.entity.setDeadlineLocked(w, now.Add(wait))
 		s.serveWaitingLocked(now)
 		return
 	}
 
-	n := s.sessions.of(s, *id)
+	n := s.sessions.getOrCreate(s, *id)
 	if n.holder != nil {
-		refuseSession(
+		rejectSession(
 			s,
 			c.link,
 			amqp.Errorf(condSessionCannotLocked,
@@ -117,16 +117,16 @@ func (s *store) acceptSession(c *consumer, id *string, wait time.Duration) {
 	n.lockLocked(c, now)
 }
 
-// serveWaitingLocked gives sessions to receivers for as long as there are both.
+// serveWaitingLocked assigns available sessions to waiting receivers.
 func (s *store) serveWaitingLocked(now time.Time) {
-	for len(s.sessions.waiting) > 0 && len(s.sessions.line) > 0 {
+	for len(s.sessions.waiting) > 0 && len(s.sessions.available) > 0 {
 		w := s.sessions.waiting[0]
-		s.forgetWaiterLocked(w)
-		s.sessions.line[0].lockLocked(w.c, now)
+		s.removeWaiterLocked(w)
+		s.sessions.available[0].lockLocked(w.c, now)
 	}
 }
 
-// sessionWait reads how long a client wants to wait for a session.
+// sessionWait returns the client's timeout for accepting a session.
 func sessionWait(a amqp.Attach) time.Duration {
 	v, _ := a.Properties.Get("com.microsoft:timeout")
 	if ms, ok := v.(uint32); ok {

@@ -2,20 +2,18 @@ package servicebus
 
 import "time"
 
-// SessionSnapshot is what the broker knows of one session.
+// SessionSnapshot is the state of one session.
 type SessionSnapshot struct {
 	ID string
-	// Messages is how many messages of the session are in the log, and Active how many of them wait
-	// for a receiver.
+	// Messages counts the session's stored messages, and Active those available for delivery.
 	Messages, Active int
-	// Locked tells that a receiver has the session, until LockedUntil.
+	// Locked is true if a receiver holds the session lock, which expires at LockedUntil.
 	Locked      bool
 	LockedUntil time.Time
 	State       []byte // nil: none
 }
 
-// Sessions returns the sessions at a path that have messages, a state or a holder, in the order of
-// their ids.
+// Sessions returns the sessions at path that have messages, state or a lock, sorted by ID.
 func (b *Broker) Sessions(path string) ([]SessionSnapshot, error) {
 	s, err := b.find(path)
 	if err != nil || s.sessions == nil {

@@ -18,17 +18,16 @@ func (n *session) recordLocked(op string) {
 	n.store.recordLocked(history.Event{Op: op, Effect: true, Key: n.id, Session: n.id}, nil)
 }
 
-// lockLocked locks a session for a receiver and tells it. It reports false when the receiver has
-// gone.
+// lockLocked locks the session for c and completes the attach. It returns false if c has detached.
 func (n *session) lockLocked(c *consumer, now time.Time) bool {
 	n.holder, c.session = c, n
 	n.extendLocked(now)
-	n.store.sessions.reviewLocked(n, now)
+	n.store.sessions.refreshLocked(n, now)
 	n.store.addConsumerLocked(c)
 	n.recordLocked(history.AcceptSession)
 	accepted := c.link.Accept(amqp.Terms{
 		Properties: amqp.Map{{Key: amqp.Symbol("com.microsoft:locked-until-utc"), Value: ticks(n.lockedUntil)}},
-		Filter:     answerFilter(c.link.Attach(), n.id),
+		Filter:     responseFilter(c.link.Attach(), n.id),
 	})
 	if !accepted {
 		n.store.removeConsumerLocked(c.link)
@@ -38,17 +37,16 @@ func (n *session) lockLocked(c *consumer, now time.Time) bool {
 	return accepted
 }
 
-// ticks is a time as .NET counts it: in steps of 100 ns since the year 1.
+// ticks converts t to .NET ticks: 100 ns intervals since year 1.
 func ticks(t time.Time) int64 {
 	const unixEpoch = 621_355_968_000_000_000
 	return unixEpoch + t.UnixMilli()*10_000
 }
 
-// extendLocked lets the lock of a session, and of what is locked under it, last for its duration
-// from now.
+// extendLocked extends the session lock and its message locks to LockDuration from now.
 func (n *session) extendLocked(now time.Time) {
 	n.lockedUntil = now.Add(n.store.entity.cfg.LockDuration)
-	n.store.entity.watchLocked(n, n.lockedUntil)
+	n.store.entity.setDeadlineLocked(n, n.lockedUntil)
 	for _, m := range n.held {
 		m.lockedUntil = n.lockedUntil
 	}
@@ -63,14 +61,14 @@ func (n *session) renewLocked(now time.Time) {
 	}
 }
 
-// fallDueLocked ends the lock that was not renewed. Every message that its holder has counts as
-// delivered without success, and the link is detached: the service tells the holder so.
-func (n *session) fallDueLocked(now time.Time) {
+// onDeadlineLocked expires the session lock. Each locked message counts as a failed delivery and, as
+// in Azure, the holder's link is detached.
+func (n *session) onDeadlineLocked(now time.Time) {
 	s := n.store
 	n.recordLocked(history.SessionLockExpired)
 	lost := n.holder.link
 	for _, m := range n.heldInOrder() {
-		s.lockEndedLocked(m, now)
+		s.expireLockLocked(m, now)
 	}
 	n.freeLocked(now)
 	s.entity.broker.spawn(func() {
@@ -82,24 +80,24 @@ func (n *session) fallDueLocked(now time.Time) {
 	})
 }
 
-// releaseLocked gives up a session whose receiver has gone. Its messages are available again, and
-// no delivery is counted, as the service documents it for a session that is closed.
+// releaseLocked releases the session of a detached receiver. Its messages become available with
+// unchanged delivery counts, as Azure documents for a closed session.
 func (n *session) releaseLocked(now time.Time) {
 	s := n.store
 	n.recordLocked(history.ReleaseSession)
 	for _, m := range n.heldInOrder() {
 		s.recordLocked(effect(history.Release), m)
 		s.unlockLocked(m)
-		s.settleDownLocked(m, now)
+		s.requeueLocked(m, now)
 	}
 	n.freeLocked(now)
 }
 
-// freeLocked takes a session from its holder, who gets nothing over the link any more. It comes
-// last, so that the next holder finds all messages in their places.
+// freeLocked clears the session's holder. Call it last, so that all messages are requeued before
+// the next holder gets the session.
 func (n *session) freeLocked(now time.Time) {
 	n.holder.session = nil
 	n.holder = nil
-	n.store.entity.watchLocked(n, time.Time{})
-	n.store.sessions.reviewLocked(n, now)
+	n.store.entity.setDeadlineLocked(n, time.Time{})
+	n.store.sessions.refreshLocked(n, now)
 }

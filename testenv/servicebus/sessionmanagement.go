@@ -9,12 +9,12 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// onSession wraps an operation on a session, which the connection that asks must have locked.
+// onSession wraps an operation that requires the requesting connection to hold the session lock.
 func onSession(r *request, op string, do func(n *session, now time.Time) reply) (fault.Point, func() reply, *reply) {
 	s := r.node.store
 	id, ok := r.field("session-id").(string)
 	if s.sessions == nil || !ok {
-		return early(badRequest("%s needs a session-id and an entity with sessions", op))
+		return earlyReply(badRequest("%s needs a session-id and an entity with sessions", op))
 	}
 
 	return fault.Point{Op: op, Key: id}, func() reply {
@@ -53,7 +53,8 @@ func (b *Broker) getSessionState(r *request) (fault.Point, func() reply, *reply)
 	})
 }
 
-// setSessionState stores the state of a session. An empty one is none: Go sends it so.
+// setSessionState stores a session's state. An empty state clears it, because that is what the Go
+// SDK sends for nil.
 func (b *Broker) setSessionState(r *request) (fault.Point, func() reply, *reply) {
 	state, _ := r.field("session-state").([]byte)
 	return onSession(r, history.SetSessionState, func(n *session, now time.Time) reply {
@@ -70,7 +71,7 @@ func (b *Broker) setSessionState(r *request) (fault.Point, func() reply, *reply)
 	})
 }
 
-// farFuture and what is behind it asks for all sessions, whenever their states were set.
+// A last-updated-time at or after farFuture requests all sessions.
 var farFuture = time.Date(9999, 12, 1, 0, 0, 0, 0, time.UTC)
 
 // listSessions returns the ids of the sessions that have messages or a state, or of those whose
@@ -81,7 +82,7 @@ func (b *Broker) listSessions(r *request) (fault.Point, func() reply, *reply) {
 	skip, _ := r.field("skip").(int32)
 	top, _ := r.field("top").(int32)
 	if s.sessions == nil || skip < 0 || top < 1 {
-		return early(badRequest("get-message-sessions needs top, skip and an entity with sessions"))
+		return earlyReply(badRequest("get-message-sessions needs top, skip and an entity with sessions"))
 	}
 
 	return fault.Point{Op: history.ListSessions}, func() reply {
@@ -108,8 +109,8 @@ func (b *Broker) listSessions(r *request) (fault.Point, func() reply, *reply) {
 	}, nil
 }
 
-// sessionOf returns the session for which a client asks for messages by number: it names the
-// session, or the link that has locked it. The lock must last.
+// sessionOf returns the session for a deferred receive, identified by session ID or by the holder's
+// link name. The session must still be locked.
 func (s *store) sessionOf(r *request) (*session, *amqp.Error) {
 	id, named := r.field("session-id").(string)
 	link, _ := r.property("associated-link-name").(string)

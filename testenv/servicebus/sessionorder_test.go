@@ -17,16 +17,15 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// TestSessionsKeepTheirOrderWhateverHappens lets several clients accept sessions, settle, give up
-// and lose them at random. At the end every message was completed once, and those of each session
-// in the order in which they were sent.
-func TestSessionsKeepTheirOrderWhateverHappens(t *testing.T) {
+// Several clients randomly accept, close and lose sessions, and complete or abandon messages. Every
+// message must be completed once, in session order.
+func TestSession_KeepsOrderUnderRandomFailures(t *testing.T) {
 	const sessions, each, clients = 12, 15, 4
 	o := sessionful()
 	o.Config.Queues[0].MaxDeliveryCount = 2000
 	bubble(t, o, func(t *testing.T, w *env) {
 		for i := range sessions * each {
-			w.send(of(fmt.Sprint("s", i%sessions), fmt.Sprintf("%03d", i/sessions)))
+			w.send(sessionMessage(fmt.Sprint("s", i%sessions), fmt.Sprintf("%03d", i/sessions)))
 		}
 
 		var workers sync.WaitGroup
@@ -57,8 +56,7 @@ func TestSessionsKeepTheirOrderWhateverHappens(t *testing.T) {
 	})
 }
 
-// workOnce accepts a session and does something with up to five of its messages, one by one. Errors
-// are what is tried here.
+// workOnce accepts a session and randomly settles a few messages. Errors are expected and ignored.
 func workOnce(w *env, c *azservicebus.Client, rng *rand.Rand) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -92,27 +90,25 @@ func workOnce(w *env, c *azservicebus.Client, rng *rand.Rand) {
 	_ = r.Close(context.Background())
 }
 
-// TestFaultsAtTheAcceptingOfASession holds that a session is free again whatever goes wrong while
-// it is accepted.
-func TestFaultsAtTheAcceptingOfASession(t *testing.T) {
+// A session must become available again after any fault.
+func TestSession_RecoversFromFaults(t *testing.T) {
 	for name, rule := range map[string]*fault.Rule{
-		"refused before":     fault.On(history.Attach).Entity("orders").Before(fault.Reject("com.microsoft:server-busy")),
-		"refused after":      fault.On(history.Attach).Entity("orders").After(fault.Reject("com.microsoft:server-busy")),
-		"detached after":     fault.On(history.Attach).Entity("orders").After(fault.DetachLink("amqp:link:detach-forced")),
-		"cut before":         fault.On(history.Attach).Entity("orders").Before(fault.DropReply()),
-		"cut after":          fault.On(history.Attach).Entity("orders").After(fault.DropReply()),
-		"delayed before":     fault.On(history.Attach).Entity("orders").Before(fault.Wait(5 * time.Second)),
-		"never answered":     fault.On(history.Attach).Entity("orders").Before(fault.Action{Kind: fault.Silence}),
-		"renewal is refused": fault.On(history.RenewSession).Key("a").Before(fault.Reply(500, 0)),
-		"renewal gets lost":  fault.On(history.RenewSession).Key("a").After(fault.Action{Kind: fault.Silence}),
-		"state gets lost":    fault.On(history.SetSessionState).Key("a").Before(fault.Action{Kind: fault.Silence}),
+		"rejected before":     fault.On(history.Attach).Entity("orders").Before(fault.Reject("com.microsoft:server-busy")),
+		"rejected after":      fault.On(history.Attach).Entity("orders").After(fault.Reject("com.microsoft:server-busy")),
+		"detached after":      fault.On(history.Attach).Entity("orders").After(fault.DetachLink("amqp:link:detach-forced")),
+		"dropped before":      fault.On(history.Attach).Entity("orders").Before(fault.DropReply()),
+		"dropped after":       fault.On(history.Attach).Entity("orders").After(fault.DropReply()),
+		"delayed before":      fault.On(history.Attach).Entity("orders").Before(fault.Wait(5 * time.Second)),
+		"no response":         fault.On(history.Attach).Entity("orders").Before(fault.Action{Kind: fault.Silence}),
+		"renewal is rejected": fault.On(history.RenewSession).Key("a").Before(fault.Reply(500, 0)),
+		"renewal gets lost":   fault.On(history.RenewSession).Key("a").After(fault.Action{Kind: fault.Silence}),
+		"state gets lost":     fault.On(history.SetSessionState).Key("a").Before(fault.Action{Kind: fault.Silence}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := sessionful()
 			o.Faults = fault.Script(rule)
 			bubble(t, o, func(t *testing.T, w *env) {
-				// A message that is there before the fault, sent without a link that the rule could
-				// strike.
+				// Send directly, so the fault rule does not match a sender link.
 				_, err := w.Send("orders", servicebus.Message{Properties: &servicebus.Properties{MessageID: "m1", GroupID: text("a")}})
 				require.NoError(t, err)
 				first := w.dial()

@@ -17,46 +17,46 @@ const (
 	condOutOfRange     = "com.microsoft:argument-out-of-range"
 )
 
-// The bounds of the properties of a message, in bytes and characters.
+// Size limits for message properties, in bytes and characters.
 const (
 	maxPropertiesSize  = 64 << 10
 	maxDeadLetterChars = 4096
 )
 
-// A verdict is what a receiver decided about a message it holds. op is one of the settlements of
+// A settlement is a receiver's disposition of a locked message. op is a settlement operation from
 // package history.
-type verdict struct {
+type settlement struct {
 	op      string
 	changes amqp.Map
 	// reason is the dead-letter reason, for the history.
 	reason string
 }
 
-// verdictOf reads a delivery state of a client.
-func verdictOf(st amqp.State) (verdict, *amqp.Error) {
+// settlementOf converts a client's delivery state to a settlement.
+func settlementOf(st amqp.State) (settlement, *amqp.Error) {
 	switch st := st.(type) {
 	case *amqp.Accepted:
-		return verdict{op: history.Complete}, nil
+		return settlement{op: history.Complete}, nil
 	case *amqp.Modified:
 		if st.UndeliverableHere {
-			return verdict{op: history.Defer, changes: st.Annotations}, nil
+			return settlement{op: history.Defer, changes: st.Annotations}, nil
 		}
-		return verdict{op: history.Abandon, changes: st.Annotations}, nil
+		return settlement{op: history.Abandon, changes: st.Annotations}, nil
 	case *amqp.Rejected:
-		return deadLetterVerdict(st.Error), nil
+		return deadLetterSettlement(st.Error), nil
 	case *amqp.Released, nil:
-		return verdict{op: history.Release}, nil
+		return settlement{op: history.Release}, nil
 	}
 
-	return verdict{}, amqp.Errorf(amqp.NotImplemented,
+	return settlement{}, amqp.Errorf(amqp.NotImplemented,
 		"the embedded Service Bus does not implement the delivery state %T",
 		st)
 }
 
-// deadLetterVerdict reads reason and description from the info of the error, where the clients put
-// them, or from the error itself when another condition was sent.
-func deadLetterVerdict(e *amqp.Error) verdict {
-	v := verdict{op: history.DeadLetter}
+// deadLetterSettlement reads the reason and description from the error's info map, where the SDKs
+// put them. For other conditions, it falls back to the error itself.
+func deadLetterSettlement(e *amqp.Error) settlement {
+	v := settlement{op: history.DeadLetter}
 	if e == nil {
 		return v
 	}
@@ -69,8 +69,8 @@ func deadLetterVerdict(e *amqp.Error) verdict {
 	return v
 }
 
-// lockedLocked returns the message that a token holds in this store, while the lock lasts.
-func (s *store) lockedLocked(token amqp.UUID) *message {
+// byTokenLocked returns the message in this store that token currently locks, or nil.
+func (s *store) byTokenLocked(token amqp.UUID) *message {
 	m := s.entity.locks[token]
 	if m == nil || m.home != s {
 		return nil
@@ -78,8 +78,7 @@ func (s *store) lockedLocked(token amqp.UUID) *message {
 	return m
 }
 
-// lockLost is what a client is told whose lock has ended: that of the message, or that of its
-// session.
+// lockLost returns the error for an expired message or session lock.
 func (s *store) lockLost(token amqp.UUID) *amqp.Error {
 	condition := condLockLost
 	if s.sessions != nil {
@@ -91,7 +90,7 @@ func (s *store) lockLost(token amqp.UUID) *amqp.Error {
 		token, s.path)
 }
 
-// keyOf returns the message id of a lock token, or "".
+// keyOf returns the ID of the message that token locks, or "".
 func (s *store) keyOf(token amqp.UUID) string {
 	s.entity.mu.Lock()
 	defer s.entity.mu.Unlock()
@@ -101,16 +100,15 @@ func (s *store) keyOf(token amqp.UUID) string {
 	return ""
 }
 
-// settle carries out a verdict on the message that a token holds. The error is what the client is
-// told.
-func (s *store) settle(token amqp.UUID, v verdict) *amqp.Error {
+// settle applies a settlement to the message that token locks. The error is sent to the client.
+func (s *store) settle(token amqp.UUID, v settlement) *amqp.Error {
 	e := s.entity
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
 	now := time.Now()
 	e.advanceLocked(now)
-	m := s.lockedLocked(token)
+	m := s.byTokenLocked(token)
 	if m == nil {
 		err := s.lockLost(token)
 		s.recordLocked(history.Event{Op: v.op, Lock: token.String(), Error: err.Condition}, nil)
@@ -126,7 +124,7 @@ func (s *store) settle(token amqp.UUID, v verdict) *amqp.Error {
 }
 
 // applyLocked changes the state of a locked message. On an error nothing has changed.
-func (s *store) applyLocked(m *message, v verdict, now time.Time) *amqp.Error {
+func (s *store) applyLocked(m *message, v settlement, now time.Time) *amqp.Error {
 	application, err := s.changeLocked(m, v)
 	if err != nil {
 		return err
@@ -144,24 +142,23 @@ func (s *store) applyLocked(m *message, v verdict, now time.Time) *amqp.Error {
 		s.removeLocked(m)
 	case history.Abandon:
 		s.unlockLocked(m)
-		s.failedLocked(m, now)
+		s.failDeliveryLocked(m, now)
 	case history.Defer:
 		s.unlockLocked(m)
 		s.setStateLocked(m, deferred)
 		// Azure counts a deferral as a delivery, so deferring the last one dead-letters the
 		// message: https://github.com/Azure/azure-service-bus/issues/375
-		s.failedLocked(m, now)
+		s.failDeliveryLocked(m, now)
 	case history.Release:
 		s.unlockLocked(m)
-		s.settleDownLocked(m, now)
+		s.requeueLocked(m, now)
 	}
 
 	return nil
 }
 
-// changeLocked returns the application properties after the verdict, or why it cannot be carried
-// out.
-func (s *store) changeLocked(m *message, v verdict) ([]byte, *amqp.Error) {
+// changeLocked validates a settlement and returns the resulting application properties.
+func (s *store) changeLocked(m *message, v settlement) ([]byte, *amqp.Error) {
 	if v.op == history.DeadLetter && s.dead {
 		return nil, amqp.Errorf(amqp.NotAllowed, "a message in %s cannot be dead-lettered again", s.path)
 	}
@@ -195,7 +192,7 @@ func (s *store) renew(tokens []amqp.UUID) ([]time.Time, *amqp.Error) {
 	now := time.Now()
 	e.advanceLocked(now)
 	for _, t := range tokens {
-		if s.lockedLocked(t) == nil {
+		if s.byTokenLocked(t) == nil {
 			err := s.lockLost(t)
 			s.recordLocked(history.Event{Op: history.Renew, Lock: t.String(), Error: err.Condition, Status: 410}, nil)
 			return nil, err
@@ -206,7 +203,7 @@ func (s *store) renew(tokens []amqp.UUID) ([]time.Time, *amqp.Error) {
 	for i, t := range tokens {
 		m := e.locks[t]
 		m.lockedUntil = now.Add(e.cfg.LockDuration)
-		e.watchLocked(m, m.lockedUntil)
+		e.setDeadlineLocked(m, m.lockedUntil)
 		until[i] = m.lockedUntil
 		s.recordLocked(effect(history.Renew), m)
 	}

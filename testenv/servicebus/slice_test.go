@@ -11,25 +11,25 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-func TestSlice(t *testing.T) {
-	for _, door := range []string{"in memory", "over a socket", "in a bubble"} {
-		t.Run(door, func(t *testing.T) {
-			if door == "in a bubble" {
-				synctest.Test(t, func(t *testing.T) { slice(t, start(t, servicebus.Options{})) })
+func TestBroker_RoundTripOnEveryTransport(t *testing.T) {
+	for _, transport := range []string{"in memory", "over a socket", "in a bubble"} {
+		t.Run(transport, func(t *testing.T) {
+			if transport == "in a bubble" {
+				synctest.Test(t, func(t *testing.T) { roundTrip(t, start(t, servicebus.Options{})) })
 				return
 			}
 			w := open(t, servicebus.Options{})
-			if door == "in memory" {
+			if transport == "in memory" {
 				w.client = w.dial()
 			} else {
 				w.client = w.dialSocket()
 			}
-			slice(t, w)
+			roundTrip(t, w)
 		})
 	}
 }
 
-func slice(t *testing.T, w *env) {
+func roundTrip(t *testing.T, w *env) {
 	w.send(message("a", "1"), message("b", "2"), message("c", "3"), message("d", "4"))
 	r := w.receiver()
 	ms := take(t, r, 4)

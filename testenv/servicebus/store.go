@@ -6,17 +6,17 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// A store is one log of messages: that of an entity, or that of its dead letters.
+// A store holds the messages of an entity or of its dead-letter queue.
 type store struct {
 	entity *entity
 	path   string
 	dead   bool
 
 	all       index
-	ready     heap[*message] // messages that can be delivered, by sequence number; those of sessions are with their session
-	sessions  *sessions      // nil where none are required
+	ready     heap[*message] // deliverable messages; each session has a separate heap
+	sessions  *sessions      // nil unless the entity requires sessions
 	consumers []*consumer
-	next      int // the consumer whose turn it is
+	next      int // round-robin position in consumers
 	deferred  int
 	scheduled int
 }
@@ -37,7 +37,7 @@ func newReady() heap[*message] {
 	}
 }
 
-// readyOf is where a message waits to be delivered.
+// readyOf returns the heap in which m waits for delivery.
 func (s *store) readyOf(m *message) *heap[*message] {
 	if m.session != nil {
 		return &m.session.ready
@@ -77,7 +77,7 @@ func (s *store) recordLocked(ev history.Event, m *message) {
 
 func effect(op string) history.Event { return history.Event{Op: op, Effect: true} }
 
-// numberLocked gives a message a new sequence number. What it had first stays known.
+// numberLocked assigns m a new sequence number and keeps its first one in firstSeq.
 func (e *entity) numberLocked(m *message, now time.Time) {
 	e.sequence++
 	m.seq = e.sequence
@@ -90,7 +90,7 @@ func (e *entity) numberLocked(m *message, now time.Time) {
 func (s *store) addLocked(m *message) {
 	m.home = s
 	if s.sessions != nil {
-		m.session = s.sessions.of(s, m.sessionID)
+		m.session = s.sessions.getOrCreate(s, m.sessionID)
 		m.session.messages++
 	}
 
@@ -104,7 +104,7 @@ func (s *store) addLocked(m *message) {
 	}
 }
 
-// removeLocked takes a message out of its store; it is no longer locked, ready or watched.
+// removeLocked removes m from the store and clears its lock and deadline.
 func (s *store) removeLocked(m *message) {
 	s.unlockLocked(m)
 	s.readyOf(m).remove(m)
@@ -115,7 +115,7 @@ func (s *store) removeLocked(m *message) {
 	if n := m.session; n != nil {
 		m.session = nil
 		n.messages--
-		s.sessions.reviewLocked(n, time.Now())
+		s.sessions.refreshLocked(n, time.Now())
 	}
 }
 
@@ -140,14 +140,14 @@ func (s *store) lockLocked(m *message, now time.Time) {
 	m.token = newToken()
 	s.entity.locks[m.token] = m
 	s.readyOf(m).remove(m)
-	if n := m.session; n != nil { // it is locked as long as its session
+	if n := m.session; n != nil { // the message lock lasts as long as the session lock
 		m.lockedUntil = n.lockedUntil
 		n.held[m.seq] = m
-		s.entity.watchLocked(m, time.Time{})
+		s.entity.setDeadlineLocked(m, time.Time{})
 		return
 	}
 	m.lockedUntil = now.Add(s.entity.cfg.LockDuration)
-	s.entity.watchLocked(m, m.lockedUntil)
+	s.entity.setDeadlineLocked(m, m.lockedUntil)
 }
 
 func (s *store) unlockLocked(m *message) {
@@ -160,16 +160,16 @@ func (s *store) unlockLocked(m *message) {
 	}
 }
 
-// settleDownLocked puts a message that is neither locked nor under way back to where its state
-// belongs: available again, deferred or scheduled. A message whose life has ended leaves instead.
-func (s *store) settleDownLocked(m *message, now time.Time) {
+// requeueLocked makes an unlocked message available, deferred or scheduled, according to its state.
+// An expired message is removed instead.
+func (s *store) requeueLocked(m *message, now time.Time) {
 	if m.state == active && s.expireLocked(m, now) {
 		return
 	}
 
 	switch m.state {
 	case scheduled:
-		s.entity.watchLocked(m, m.due)
+		s.entity.setDeadlineLocked(m, m.due)
 		return
 	case active:
 		if s.forwardLocked(m, now) {
@@ -179,20 +179,20 @@ func (s *store) settleDownLocked(m *message, now time.Time) {
 			ready.push(m)
 		}
 		if m.session != nil {
-			s.sessions.reviewLocked(m.session, now)
+			s.sessions.refreshLocked(m.session, now)
 		}
 	case deferred:
-		s.entity.watchLocked(m, time.Time{}) // it expires only when a client tries to receive it
+		s.entity.setDeadlineLocked(m, time.Time{}) // it expires only when a client tries to receive it
 		return
 	}
 
 	if s.target() != "" {
-		return // it is tried again
+		return // keep the deadline of the forwarding retry
 	}
 	if s.dead {
-		s.entity.watchLocked(m, time.Time{}) // dead letters do not expire
+		s.entity.setDeadlineLocked(m, time.Time{}) // dead letters do not expire
 		return
 	}
 
-	s.entity.watchLocked(m, m.expires)
+	s.entity.setDeadlineLocked(m, m.expires)
 }

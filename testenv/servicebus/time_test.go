@@ -13,25 +13,25 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// with returns options with one queue that f has changed.
-func with(f func(q *servicebus.Queue)) servicebus.Options {
+// withQueue returns options with the queue orders, modified by f.
+func withQueue(f func(q *servicebus.Queue)) servicebus.Options {
 	q := orders()
 	f(&q)
 	return servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{q}}}
 }
 
-func TestMessageExpires(t *testing.T) {
-	for name, keep := range map[string]bool{"and is dropped": false, "and is dead-lettered": true} {
+func TestExpiry_DropsOrDeadLetters(t *testing.T) {
+	for name, keep := range map[string]bool{"dropped": false, "dead-lettered": true} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, with(func(q *servicebus.Queue) { q.DeadLetteringOnMessageExpiration = keep }), func(t *testing.T, w *env) {
+			bubble(t, withQueue(func(q *servicebus.Queue) { q.DeadLetteringOnMessageExpiration = keep }), func(t *testing.T, w *env) {
 				short, long := message("short", "{}"), message("long", "{}")
-				life, tooLong := 10*time.Second, 48*time.Hour
-				short.TimeToLive, long.TimeToLive = &life, &tooLong
+				ttl, tooLong := 10*time.Second, 48*time.Hour
+				short.TimeToLive, long.TimeToLive = &ttl, &tooLong
 				w.send(short, long, message("none", "{}"))
 				time.Sleep(10*time.Second - time.Millisecond)
 				require.Equal(t, 3, w.counts().Active)
 				time.Sleep(time.Millisecond)
-				require.Equal(t, 2, w.counts().Active, "nobody receives, and yet it expires")
+				require.Equal(t, 2, w.counts().Active, "messages expire without a receiver")
 				m := take(t, w.receiver(), 1)[0]
 				require.Equal(t, time.Hour, *m.TimeToLive, "the queue's time to live bounds the message's")
 				require.Equal(t, *m.ExpiresAt, m.EnqueuedTime.Add(time.Hour))
@@ -52,8 +52,8 @@ func TestMessageExpires(t *testing.T) {
 	}
 }
 
-func TestLockedMessageExpiresOnlyWhenItsLockEnds(t *testing.T) {
-	bubble(t, with(func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = 30 * time.Second }), func(t *testing.T, w *env) {
+func TestExpiry_WaitsForLock(t *testing.T) {
+	bubble(t, withQueue(func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = 30 * time.Second }), func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"), message("m2", "{}"))
 		r := w.receiver()
 		ms := take(t, r, 2)
@@ -66,9 +66,9 @@ func TestLockedMessageExpiresOnlyWhenItsLockEnds(t *testing.T) {
 	})
 }
 
-func TestQueueWithoutTimeToLiveKeepsMessagesForever(t *testing.T) {
+func TestExpiry_Forever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, with(func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = servicebus.Forever }))
+		w := open(t, withQueue(func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = servicebus.Forever }))
 		_, err := w.Send("orders", amqp.Message{Properties: &amqp.Properties{MessageID: "m1"}})
 		require.NoError(t, err)
 		time.Sleep(1000 * 24 * time.Hour)
@@ -77,8 +77,8 @@ func TestQueueWithoutTimeToLiveKeepsMessagesForever(t *testing.T) {
 	})
 }
 
-func TestDuplicateIsDroppedWithinTheWindow(t *testing.T) {
-	o := with(func(q *servicebus.Queue) {
+func TestDuplicateDetection_UsesWindow(t *testing.T) {
+	o := withQueue(func(q *servicebus.Queue) {
 		q.RequiresDuplicateDetection = true
 		q.DuplicateDetectionHistoryTimeWindow = 10 * time.Minute
 		q.DefaultMessageTimeToLive = servicebus.Forever
@@ -102,8 +102,8 @@ func TestDuplicateIsDroppedWithinTheWindow(t *testing.T) {
 	})
 }
 
-func TestDuplicateDetectionSeesScheduledMessagesAndWholeBatches(t *testing.T) {
-	bubble(t, with(func(q *servicebus.Queue) { q.RequiresDuplicateDetection = true }), func(t *testing.T, w *env) {
+func TestDuplicateDetection_CoversScheduledAndBatches(t *testing.T) {
+	bubble(t, withQueue(func(q *servicebus.Queue) { q.RequiresDuplicateDetection = true }), func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
 		ctx := within(t, time.Minute)
@@ -122,7 +122,7 @@ func TestDuplicateDetectionSeesScheduledMessagesAndWholeBatches(t *testing.T) {
 	})
 }
 
-func TestScheduledMessageArrivesAtItsTime(t *testing.T) {
+func TestSchedule_EnqueuesOnTime(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		at := time.Now().Add(30 * time.Minute)
 		m := message("m1", "{}")
@@ -139,17 +139,17 @@ func TestScheduledMessageArrivesAtItsTime(t *testing.T) {
 		time.Sleep(time.Second)
 		require.Zero(t, w.counts().Scheduled)
 		got := take(t, r, 2)
-		require.Equal(t, "m2", got[0].MessageID, "its lock has ended meanwhile")
-		require.Equal(t, "m1", got[1].MessageID, "it is enqueued behind")
+		require.Equal(t, "m2", got[0].MessageID, "its lock has expired")
+		require.Equal(t, "m1", got[1].MessageID, "the scheduled message is enqueued last")
 		require.Equal(t, at.UTC(), got[1].ScheduledEnqueueTime.UTC())
 		require.Equal(t, at.UTC(), got[1].EnqueuedTime.UTC())
 		require.Greater(t, *got[1].SequenceNumber, *got[0].SequenceNumber)
 		require.Equal(t, int64(1), *got[1].EnqueuedSequenceNumber)
-		require.Equal(t, got[1].EnqueuedTime.Add(time.Hour), *got[1].ExpiresAt, "its life begins when it is enqueued")
+		require.Equal(t, got[1].EnqueuedTime.Add(time.Hour), *got[1].ExpiresAt, "the time to live starts at enqueue time")
 	})
 }
 
-func TestScheduledMessageIsCancelled(t *testing.T) {
+func TestSchedule_Cancel(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
@@ -168,7 +168,7 @@ func TestScheduledMessageIsCancelled(t *testing.T) {
 		seqs := in(time.Minute, "m1", "m2", "m3")
 		require.NoError(t, s.CancelScheduledMessages(ctx, seqs[:2], nil))
 		requireCode(t, azservicebus.CodeNotFound, s.CancelScheduledMessages(ctx, []int64{seqs[2], seqs[0]}, nil))
-		require.Equal(t, 1, w.counts().Scheduled, "all or none")
+		require.Equal(t, 1, w.counts().Scheduled, "cancellation is atomic")
 		in(-time.Second, "now")
 		require.Equal(t, 1, w.counts().Active)
 		time.Sleep(time.Minute)
@@ -178,7 +178,7 @@ func TestScheduledMessageIsCancelled(t *testing.T) {
 	})
 }
 
-func TestDeferredMessageIsReceivedByItsNumberOnly(t *testing.T) {
+func TestDefer_ReceivesBySequenceNumber(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "1"), message("m2", "2"))
 		r := w.receiver()
@@ -219,7 +219,7 @@ func TestDeferredMessageIsReceivedByItsNumberOnly(t *testing.T) {
 	})
 }
 
-func TestDeferredMessageIsReceivedAndDeleted(t *testing.T) {
+func TestDefer_ReceiveAndDelete(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "1"))
 		r := w.receiver()
@@ -233,7 +233,7 @@ func TestDeferredMessageIsReceivedAndDeleted(t *testing.T) {
 	})
 }
 
-func TestReceiveAndDeleteTakesMessagesAtOnce(t *testing.T) {
+func TestReceiveAndDelete_RemovesOnDelivery(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "1"), message("m2", "2"))
 		r := receiverOf(t, w.client, &azservicebus.ReceiverOptions{ReceiveMode: azservicebus.ReceiveModeReceiveAndDelete})
@@ -245,7 +245,7 @@ func TestReceiveAndDeleteTakesMessagesAtOnce(t *testing.T) {
 	})
 }
 
-func TestPeekShowsEveryStateAndTouchesNothing(t *testing.T) {
+func TestPeek_ShowsEveryState(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		at := time.Now().Add(time.Hour)
 		late := message("scheduled", "3")

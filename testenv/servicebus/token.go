@@ -7,7 +7,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
 )
 
-// newToken returns a random uuid of version 4.
+// newToken returns a random version 4 UUID.
 func newToken() amqp.UUID {
 	var u amqp.UUID
 	binary.LittleEndian.PutUint64(u[:8], rand.Uint64())
@@ -17,8 +17,8 @@ func newToken() amqp.UUID {
 	return u
 }
 
-// netToken returns the lock token as the delivery tag has it: in the byte order of a .NET GUID.
-func netToken(u amqp.UUID) []byte {
+// deliveryTag encodes a lock token in .NET GUID byte order.
+func deliveryTag(u amqp.UUID) []byte {
 	return []byte{
 		u[3], u[2], u[1], u[0], u[5], u[4], u[7], u[6], u[8], u[9], u[10], u[11], u[12], u[13], u[14], u[15],
 	}
@@ -29,5 +29,5 @@ func tokenOf(tag []byte) amqp.UUID {
 	if len(tag) != 16 {
 		return amqp.UUID{}
 	}
-	return amqp.UUID(netToken(amqp.UUID(tag)))
+	return amqp.UUID(deliveryTag(amqp.UUID(tag)))
 }

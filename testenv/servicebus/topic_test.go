@@ -19,8 +19,8 @@ const (
 	audit   = "events/Subscriptions/audit"
 )
 
-// events returns options with the topic events and its subscriptions billing and audit, which f has
-// changed.
+// events returns options with the topic events and its subscriptions billing and audit, modified by
+// f.
 func events(f func(t *servicebus.Topic, billing, audit *servicebus.Subscription)) servicebus.Options {
 	topic := servicebus.Topic{Name: "events", Subscriptions: []servicebus.Subscription{
 		{Queue: servicebus.Queue{Name: "billing"}}, {Queue: servicebus.Queue{Name: "audit"}},
@@ -57,7 +57,7 @@ func (w *env) countsOf(path string) servicebus.Counts {
 	return c
 }
 
-func TestEverySubscriptionGetsACopyOfItsOwn(t *testing.T) {
+func TestTopic_CopiesAreIndependent(t *testing.T) {
 	bubble(t, events(func(_ *servicebus.Topic, b, a *servicebus.Subscription) {
 		b.LockDuration, b.MaxDeliveryCount = 10*time.Second, 2
 	}), func(t *testing.T, w *env) {
@@ -92,7 +92,7 @@ func TestEverySubscriptionGetsACopyOfItsOwn(t *testing.T) {
 	})
 }
 
-func TestCopyHasASequenceNumberOfItsSubscription(t *testing.T) {
+func TestTopic_NumbersPerSubscription(t *testing.T) {
 	bubble(t, events(nil), func(t *testing.T, w *env) {
 		w.publish(message("m1", "{}"))
 		r := w.subscriber("billing", nil)
@@ -108,7 +108,7 @@ func TestCopyHasASequenceNumberOfItsSubscription(t *testing.T) {
 	})
 }
 
-func TestLifeOfACopyIsTheShortestOfMessageTopicAndSubscription(t *testing.T) {
+func TestTopic_UsesShortestTTL(t *testing.T) {
 	for name, tt := range map[string]struct {
 		message, topic, subscription, want time.Duration
 	}{
@@ -132,7 +132,7 @@ func TestLifeOfACopyIsTheShortestOfMessageTopicAndSubscription(t *testing.T) {
 	}
 }
 
-func TestScheduledMessageIsPublishedWhenItsTimeComes(t *testing.T) {
+func TestTopic_PublishesScheduledMessage(t *testing.T) {
 	bubble(t, events(nil), func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("events", nil)
 		require.NoError(t, err)
@@ -146,12 +146,12 @@ func TestScheduledMessageIsPublishedWhenItsTimeComes(t *testing.T) {
 		for _, name := range []string{"billing", "audit"} {
 			m := take(t, w.subscriber(name, nil), 1)[0]
 			require.Equal(t, "m2", m.MessageID)
-			require.Equal(t, seqs[1], *m.EnqueuedSequenceNumber, "the number that the topic gave it")
+			require.Equal(t, seqs[1], *m.EnqueuedSequenceNumber, "the topic's sequence number")
 		}
 	})
 }
 
-func TestTopicDropsADuplicateForAllSubscriptions(t *testing.T) {
+func TestTopic_DropsDuplicates(t *testing.T) {
 	bubble(t, events(func(topic *servicebus.Topic, _, _ *servicebus.Subscription) { topic.RequiresDuplicateDetection = true }), func(t *testing.T, w *env) {
 		w.publish(message("m1", "{}"), message("m1", "{}"))
 		require.Equal(t, 1, w.countsOf(billing).Active)
@@ -159,7 +159,7 @@ func TestTopicDropsADuplicateForAllSubscriptions(t *testing.T) {
 	})
 }
 
-func TestTopicIsFullWhenItsSubscriptionsAreTogether(t *testing.T) {
+func TestTopic_QuotaCoversSubscriptions(t *testing.T) {
 	bubble(t, events(func(topic *servicebus.Topic, _, _ *servicebus.Subscription) { topic.MaxSize = 1500 }), func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("events", nil)
 		require.NoError(t, err)
@@ -172,7 +172,7 @@ func TestTopicIsFullWhenItsSubscriptionsAreTogether(t *testing.T) {
 	})
 }
 
-func TestWhatCannotBeDoneWithTopicsAndSubscriptions(t *testing.T) {
+func TestTopic_RejectsInvalidUse(t *testing.T) {
 	for name, tt := range map[string]struct {
 		do   func(t *testing.T, w *env) error
 		want goamqp.ErrCond
@@ -194,7 +194,7 @@ func TestWhatCannotBeDoneWithTopicsAndSubscriptions(t *testing.T) {
 				var e *goamqp.Error
 				require.ErrorAs(t, tt.do(t, w), &e)
 				require.Equal(t, tt.want, e.Condition)
-				require.Empty(t, w.Refusals(), "the service refuses it as well")
+				require.Empty(t, w.Refusals(), "Azure also rejects this")
 			})
 		})
 	}
@@ -213,9 +213,7 @@ func TestWhatCannotBeDoneWithTopicsAndSubscriptions(t *testing.T) {
 	})
 }
 
-// TestStatusAndRightsOfOneSubscription holds that the controls of a queue are those of a
-// subscription.
-func TestStatusAndRightsOfOneSubscription(t *testing.T) {
+func TestSubscription_StatusAndRights(t *testing.T) {
 	bubble(t, events(nil), func(t *testing.T, w *env) {
 		w.publish(message("m1", "{}"))
 		require.NoError(t, w.SetStatus(billing, servicebus.ReceiveDisabled))
@@ -223,7 +221,7 @@ func TestStatusAndRightsOfOneSubscription(t *testing.T) {
 		require.ErrorContains(t, err, "com.microsoft:entity-disabled")
 		w.publish(message("m2", "{}"))
 		require.NoError(t, w.SetStatus(billing, servicebus.Active))
-		require.Len(t, take(t, w.subscriber("billing", nil), 2), 2, "it kept its copies meanwhile")
+		require.Len(t, take(t, w.subscriber("billing", nil), 2), 2, "copies accumulate while receiving is disabled")
 
 		require.NoError(t, w.SetRights(audit, servicebus.Send))
 		_, err = w.subscriber("audit", nil).ReceiveMessages(within(t, time.Minute), 1, nil)
@@ -231,9 +229,8 @@ func TestStatusAndRightsOfOneSubscription(t *testing.T) {
 	})
 }
 
-// TestFaultStrikesOneSubscription holds that faults and history tell copies of one MessageId apart
-// by their path.
-func TestFaultStrikesOneSubscription(t *testing.T) {
+// Faults and history distinguish copies of one MessageId by entity path.
+func TestFault_TargetsOneSubscription(t *testing.T) {
 	o := events(nil)
 	o.Faults = fault.Script(fault.On(history.Complete).Key("m1").Entity(billing).Before(fault.Reject("com.microsoft:message-lock-lost")))
 	bubble(t, o, func(t *testing.T, w *env) {
@@ -248,7 +245,7 @@ func TestFaultStrikesOneSubscription(t *testing.T) {
 			requireCode(t, code, err)
 		}
 
-		of := func(path string) (ops []string) {
+		opsAt := func(path string) (ops []string) {
 			for _, e := range w.history.Events() {
 				if e.Entity == path && e.Effect && e.Key == "m1" {
 					ops = append(ops, fmt.Sprint(e.Op, " ", e.Sequence))
@@ -257,13 +254,13 @@ func TestFaultStrikesOneSubscription(t *testing.T) {
 			return ops
 		}
 
-		require.Equal(t, []string{"servicebus.publish 1"}, of("events"))
-		require.Equal(t, []string{"servicebus.send 1", "servicebus.lock 1", "servicebus.complete 1"}, of(audit))
-		require.Equal(t, []string{"servicebus.send 1", "servicebus.lock 1"}, of(billing))
+		require.Equal(t, []string{"servicebus.publish 1"}, opsAt("events"))
+		require.Equal(t, []string{"servicebus.send 1", "servicebus.lock 1", "servicebus.complete 1"}, opsAt(audit))
+		require.Equal(t, []string{"servicebus.send 1", "servicebus.lock 1"}, opsAt(billing))
 	})
 }
 
-func TestPeekAndDeferInASubscription(t *testing.T) {
+func TestSubscription_PeekAndDefer(t *testing.T) {
 	bubble(t, events(nil), func(t *testing.T, w *env) {
 		w.publish(message("m1", "{}"))
 		r := w.subscriber("billing", nil)
@@ -277,6 +274,6 @@ func TestPeekAndDeferInASubscription(t *testing.T) {
 		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), again[0], nil))
 		require.Equal(t, 1, w.countsOf(billing).DeadLettered)
 		require.Equal(t, 1, w.countsOf(billing+"/$DeadLetterQueue").Active)
-		require.Equal(t, 1, w.countsOf("EVENTS/subscriptions/Audit").Active, "paths do not depend on case")
+		require.Equal(t, 1, w.countsOf("EVENTS/subscriptions/Audit").Active, "paths are case-insensitive")
 	})
 }

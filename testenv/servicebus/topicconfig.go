@@ -2,7 +2,7 @@ package servicebus
 
 import "time"
 
-// maxSubscriptions is how many subscriptions the official emulator takes for one topic.
+// maxSubscriptions is the official emulator's limit on subscriptions per topic.
 const maxSubscriptions = 50
 
 func (p *configReader) topic(o object) Topic {
@@ -10,12 +10,12 @@ func (p *configReader) topic(o object) Topic {
 	props := p.properties(o, "DefaultMessageTimeToLive", "DuplicateDetectionHistoryTimeWindow",
 		"RequiresDuplicateDetection")
 	t := Topic{
-		Name: p.name(o), DefaultMessageTimeToLive: p.life(props), DuplicateDetectionHistoryTimeWindow: p.window(props),
+		Name: p.name(o), DefaultMessageTimeToLive: p.timeToLive(props), DuplicateDetectionHistoryTimeWindow: p.window(props),
 		RequiresDuplicateDetection: p.flag(props, "RequiresDuplicateDetection"),
 	}
 	list := p.objects(o, "Subscriptions")
 	if len(list) > maxSubscriptions {
-		p.warning(o.at("Subscriptions"), "has %d subscriptions; the official emulator takes %d",
+		p.warning(o.at("Subscriptions"), "has %d subscriptions; the official emulator allows %d",
 			len(list), maxSubscriptions)
 	}
 
@@ -35,16 +35,16 @@ func (p *configReader) subscription(o object) Subscription {
 		"ForwardDeadLetteredMessagesTo", "ForwardTo", "LockDuration", "MaxDeliveryCount", "RequiresSession")
 	s := Subscription{Queue: p.receivable(props)}
 	if s.Name = p.text(o, "Name"); !subscriptionName.MatchString(s.Name) {
-		p.fault(o.at("Name"), "%q: %s", s.Name, subscriptionNameRule)
+		p.errorf(o.at("Name"), "%q: %s", s.Name, subscriptionNameRule)
 	}
 
 	for _, r := range p.objects(o, "Rules") {
 		s.Rules = append(s.Rules, p.rule(r))
 	}
 
-	_, faults := newRules(s.Rules, time.Time{})
-	for _, f := range faults {
-		p.fault(o.at("Rules"), "%s", f)
+	_, problems := newRules(s.Rules, time.Time{})
+	for _, f := range problems {
+		p.errorf(o.at("Rules"), "%s", f)
 	}
 
 	return s

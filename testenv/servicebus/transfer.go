@@ -30,11 +30,11 @@ func (b *Broker) Message(l *amqp.Link, m amqp.Incoming) {
 	b.receive(l, n, m)
 }
 
-// receive stores what a sender sent, and answers with an outcome.
+// receive stores an incoming transfer and responds with its outcome.
 func (b *Broker) receive(l *amqp.Link, n *node, in amqp.Incoming) {
 	e := n.store.entity
 	ms, err := b.unpack(in.Format, in.Payload)
-	answer := func() {
+	respond := func() {
 		switch {
 		case in.Settled:
 		case err != nil:
@@ -45,7 +45,7 @@ func (b *Broker) receive(l *amqp.Link, n *node, in amqp.Incoming) {
 	}
 	if err != nil {
 		b.opts.History.Add(history.Event{Op: history.Send, Entity: e.cfg.Name, Error: err.Error()})
-		answer()
+		respond()
 		return
 	}
 
@@ -55,15 +55,15 @@ func (b *Broker) receive(l *amqp.Link, n *node, in amqp.Incoming) {
 	}
 
 	b.perform(step{
-		point: fault.Point{Op: history.Send, Key: key, Entity: n.store.path},
-		link:  l,
-		line:  &n.line,
-		do:    func() { _, err = e.accept(ms) },
-		answer: func() {
-			answer()
+		point:     fault.Point{Op: history.Send, Key: key, Entity: n.store.path},
+		link:      l,
+		sequencer: &n.sequencer,
+		do:        func() { _, err = e.accept(ms) },
+		respond: func() {
+			respond()
 		},
 		refuse: func(a fault.Action) {
-			l.Settle(in.ID, &amqp.Rejected{Error: planned(a, condServerBusy)})
+			l.Settle(in.ID, &amqp.Rejected{Error: injectedError(a, condServerBusy)})
 		},
 	})
 }
@@ -72,7 +72,7 @@ func (b *Broker) receive(l *amqp.Link, n *node, in amqp.Incoming) {
 func (b *Broker) Decided(s *amqp.Session, d amqp.Decision) {
 	if d.Link == nil {
 		if !d.Settled {
-			s.Settle(d.ID, &amqp.Rejected{Error: amqp.Errorf(condLockLost, "delivery %d is not known", d.ID)})
+			s.Settle(d.ID, &amqp.Rejected{Error: amqp.Errorf(condLockLost, "unknown delivery %d", d.ID)})
 		}
 		return
 	}
@@ -81,15 +81,15 @@ func (b *Broker) Decided(s *amqp.Session, d amqp.Decision) {
 	if n.kind != nodeEntity {
 		return // a reply needs no settlement
 	}
-	b.decide(d, n)
+	b.settleDelivery(d, n)
 }
 
-// decide settles a delivery and answers with exactly one disposition.
-func (b *Broker) decide(d amqp.Decision, n *node) {
+// settleDelivery settles a delivery and responds with a disposition.
+func (b *Broker) settleDelivery(d amqp.Decision, n *node) {
 	token := tokenOf(d.Tag)
-	v, err := verdictOf(d.State)
+	v, err := settlementOf(d.State)
 	if err != nil {
-		b.refuse(err.Description)
+		b.recordUnsupported(err.Description)
 		d.Link.Settle(d.ID, &amqp.Rejected{Error: err})
 		return
 	}
@@ -108,20 +108,19 @@ func (b *Broker) decide(d amqp.Decision, n *node) {
 		point: fault.Point{Op: v.op, Key: n.store.keyOf(token), Entity: n.store.path},
 		link:  d.Link,
 		do:    func() { err = n.store.settle(token, v) },
-		answer: func() {
+		respond: func() {
 			if err != nil {
 				settle(&amqp.Rejected{Error: err})
 				return
 			}
 			settle(outcome(d.State))
 		},
-		refuse: func(a fault.Action) { settle(&amqp.Rejected{Error: planned(a, condServerBusy)}) },
+		refuse: func(a fault.Action) { settle(&amqp.Rejected{Error: injectedError(a, condServerBusy)}) },
 	})
 }
 
-// outcome returns the state with which a settlement is confirmed: the one that the client chose,
-// and for a dead-lettering rejected without an error. Python and Java compare the states, and take
-// another one for a lost lock.
+// outcome returns the state that confirms a settlement: the client's own state, without the error
+// in the case of dead-lettering. The Python and Java SDKs treat any other state as a lost lock.
 func outcome(st amqp.State) amqp.State {
 	switch st.(type) {
 	case *amqp.Modified:

@@ -2,7 +2,7 @@ package servicebus
 
 import "github.com/orderworker/orderworker/testenv/internal/amqp"
 
-// What a test sends straight into a queue, as it goes over the wire.
+// AMQP types for building the messages passed to [Broker.Send].
 
 type (
 	// Message is a message with its sections.
@@ -11,29 +11,29 @@ type (
 	Header = amqp.Header
 	// Properties is the properties section.
 	Properties = amqp.Properties
-	// Map is a map of AMQP.
+	// Map is an AMQP map.
 	Map = amqp.Map
-	// List is a list of AMQP.
+	// List is an AMQP list.
 	List = amqp.List
-	// Symbol is a symbol of AMQP.
+	// Symbol is an AMQP symbol.
 	Symbol = amqp.Symbol
-	// Char is a character of AMQP.
+	// Char is an AMQP char.
 	Char = amqp.Char
-	// Decimal32 is a decimal of AMQP, which .NET sends and other clients cannot read.
+	// Decimal32 is a 32-bit AMQP decimal. .NET sends decimals, which other SDKs cannot decode.
 	Decimal32 = amqp.Decimal32
-	// Decimal64 is a wider one.
+	// Decimal64 is a 64-bit AMQP decimal.
 	Decimal64 = amqp.Decimal64
-	// Decimal128 is the widest one.
+	// Decimal128 is a 128-bit AMQP decimal.
 	Decimal128 = amqp.Decimal128
 )
 
 // BodyData is a body of data sections.
 const BodyData = amqp.BodyData
 
-// A Mute says which frames a connection of the broker keeps to itself.
+// A Mute selects which outgoing frames a connection withholds.
 type Mute = amqp.Mute
 
-// The ways to be mute.
+// Modes for [Broker.SetMute].
 const (
 	Speaking   = amqp.Speaking
 	MuteAll    = amqp.MuteAll

@@ -8,25 +8,25 @@ import (
 	"github.com/orderworker/orderworker/testenv/internal/sqlrule"
 )
 
-// A view is a message as rules see it and change it. What a sender wrote with a wrong type in its
-// place is not there.
+// A view exposes a message's properties to rule filters and actions. A section that fails to decode
+// appears empty.
 type view struct {
-	m       *message
-	read    bool
-	system  amqp.Properties
-	user    amqp.Map
-	changes amqp.Map // of user
-	sets    bool     // system has changed
+	m             *message
+	decoded       bool
+	system        amqp.Properties
+	user          amqp.Map
+	changes       amqp.Map // changes to user
+	systemChanged bool
 }
 
 func newView(m *message) *view { return &view{m: m} }
 
-// decode looks into the message when a rule asks for the first time.
+// decode decodes the properties on first use.
 func (v *view) decode() {
-	if v.read {
+	if v.decoded {
 		return
 	}
-	v.read = true
+	v.decoded = true
 	if p, err := amqp.DecodeProperties(v.m.properties); err == nil {
 		v.system = p
 	}
@@ -42,7 +42,7 @@ func (v *view) Value(n sqlrule.Name) (any, bool) {
 		if i < 0 {
 			return nil, false
 		}
-		return plain(v.user[i].Value), true
+		return normalizeValue(v.user[i].Value), true
 	}
 	s := v.systemText(n.Text)
 	if s == nil {
@@ -51,7 +51,7 @@ func (v *view) Value(n sqlrule.Name) (any, bool) {
 	return *s, true
 }
 
-// index is the place of a user property, whose name does not depend on case, or -1.
+// index returns the position of a user property, ignoring case, or -1.
 func (v *view) index(name string) int {
 	v.decode()
 	for i, p := range v.user {
@@ -122,7 +122,7 @@ func (v *view) Remove(n sqlrule.Name) {
 	}
 }
 
-// put returns a map with one value more or another one.
+// put adds or replaces a value in m and returns the map.
 func put(m amqp.Map, name string, value any) amqp.Map {
 	for i, p := range m {
 		if p.Key == name {
@@ -133,9 +133,9 @@ func put(m amqp.Map, name string, value any) amqp.Map {
 	return append(m, amqp.Pair{Key: name, Value: value})
 }
 
-// setSystem sets a system property, which is text, or clears it with nil.
+// setSystem sets a system property to the string form of value, or clears it if value is nil.
 func (v *view) setSystem(name string, value any) {
-	v.sets = true
+	v.systemChanged = true
 	var text *string
 	var id any
 	if value != nil {
@@ -164,14 +164,15 @@ func (v *view) setSystem(name string, value any) {
 	}
 }
 
-// edited returns the message with the changes. What cannot be encoded stays as it was.
+// edited applies the changes and returns the message. A section that fails to encode is left
+// unchanged.
 func (v *view) edited() *message {
 	m := v.m
 	before := len(m.properties) + len(m.application)
 	if application, err := m.modified(v.changes); err == nil {
 		m.application = application
 	}
-	if v.sets {
+	if v.systemChanged {
 		if properties, err := amqp.AppendMessage(nil, amqp.Message{Properties: &v.system}); err == nil {
 			m.properties = properties
 		}

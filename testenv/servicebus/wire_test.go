@@ -21,10 +21,10 @@ type wire struct {
 	nc net.Conn
 }
 
-// connect shakes hands, opens and begins a session.
+// connect performs the handshake and begins a session.
 func (w *env) connect() *wire { return w.connectWith(65536, 5000) }
 
-// connectWith connects a client with a largest frame and an incoming window.
+// connectWith is like connect, with a given maximum frame size and incoming window.
 func (w *env) connectWith(frame, window uint32) *wire {
 	w.t.Helper()
 	nc, err := w.Dial(context.Background())
@@ -63,7 +63,7 @@ func (c *wire) read(n int) []byte {
 	return b
 }
 
-// next returns the next frame body, passing over empty frames.
+// next returns the next frame body, skipping heartbeats.
 func (c *wire) next() amqp.Body {
 	c.t.Helper()
 	for {
@@ -142,7 +142,7 @@ func onTheWire(t *testing.T, f func(t *testing.T, w *env, c *wire)) {
 	})
 }
 
-func TestUnknownDeliveryIsAnsweredAsALostLock(t *testing.T) {
+func TestDisposition_UnknownDeliveryIsLockLost(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		c.attachReceiver(1)
 		c.send(&amqp.Disposition{Receiver: true, First: 77, State: &amqp.Accepted{}})
@@ -152,8 +152,8 @@ func TestUnknownDeliveryIsAnsweredAsALostLock(t *testing.T) {
 	})
 }
 
-func TestRangesOfDeliveriesAreSettled(t *testing.T) {
-	for name, last := range map[string]uint32{"exactly": 2, "and far more": 4_000_000_000} {
+func TestDisposition_SettlesRange(t *testing.T) {
+	for name, last := range map[string]uint32{"exact range": 2, "oversized range": 4_000_000_000} {
 		t.Run(name, func(t *testing.T) {
 			onTheWire(t, func(t *testing.T, w *env, c *wire) {
 				for range 3 {
@@ -179,7 +179,7 @@ func TestRangesOfDeliveriesAreSettled(t *testing.T) {
 	}
 }
 
-func TestDispositionsThatSayNothingAreIgnored(t *testing.T) {
+func TestDisposition_WithoutOutcome(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		_, err := w.Send("orders", amqp.Message{})
 		require.NoError(t, err)
@@ -195,7 +195,7 @@ func TestDispositionsThatSayNothingAreIgnored(t *testing.T) {
 	})
 }
 
-func TestTransactionsAreRefusedLoudly(t *testing.T) {
+func TestDisposition_RejectsTransactions(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		_, err := w.Send("orders", amqp.Message{})
 		require.NoError(t, err)
@@ -207,14 +207,14 @@ func TestTransactionsAreRefusedLoudly(t *testing.T) {
 	})
 }
 
-func TestSendersOnTheWire(t *testing.T) {
+func TestTransfer_AssemblesAndValidates(t *testing.T) {
 	body, err := amqp.AppendMessage(nil, amqp.Message{BodyKind: amqp.BodyData, Data: [][]byte{make([]byte, 6000)}})
 	require.NoError(t, err)
 	attach := func(c *wire) {
 		c.send(&amqp.Attach{Name: "out", Handle: 2, Source: &amqp.Source{}, Target: &amqp.Target{Address: "orders"}})
 		require.Equal(c.t, uint64(10_000), want[*amqp.Attach](c).MaxMessageSize)
 	}
-	t.Run("a message in parts is put together", func(t *testing.T) {
+	t.Run("a multi-frame message is reassembled", func(t *testing.T) {
 		onTheWire(t, func(t *testing.T, w *env, c *wire) {
 			attach(c)
 			id := uint32(1)
@@ -226,7 +226,7 @@ func TestSendersOnTheWire(t *testing.T) {
 		})
 	})
 
-	t.Run("an aborted message is forgotten", func(t *testing.T) {
+	t.Run("an aborted message is discarded", func(t *testing.T) {
 		onTheWire(t, func(t *testing.T, w *env, c *wire) {
 			attach(c)
 			id := uint32(1)
@@ -256,7 +256,7 @@ func TestSendersOnTheWire(t *testing.T) {
 		})
 	})
 
-	t.Run("a message that is too large is rejected and the link goes on", func(t *testing.T) {
+	t.Run("an oversized message is rejected without detaching", func(t *testing.T) {
 		onTheWire(t, func(t *testing.T, w *env, c *wire) {
 			attach(c)
 			id := uint32(1)
@@ -288,13 +288,13 @@ func TestSendersOnTheWire(t *testing.T) {
 	})
 }
 
-func TestBreachesOfTheProtocolEndWhatTheyBreach(t *testing.T) {
+func TestProtocol_ViolationEndsSessionOrConnection(t *testing.T) {
 	id := uint32(1)
 	handle := uint32(9)
 	for name, tt := range map[string]struct {
-		breach func(c *wire)
-		ends   bool // the session; otherwise the connection
-		want   string
+		violate     func(c *wire)
+		endsSession bool // otherwise the connection is closed
+		want        string
 	}{
 		"transfer on an unknown handle": {func(c *wire) { c.transfer(9, 1, nil) }, true, amqp.UnattachedHandle},
 		"flow on an unknown handle":     {func(c *wire) { c.send(&amqp.Flow{Handle: &handle}) }, true, amqp.UnattachedHandle},
@@ -316,10 +316,10 @@ func TestBreachesOfTheProtocolEndWhatTheyBreach(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onTheWire(t, func(t *testing.T, w *env, c *wire) {
-				tt.breach(c)
-				if tt.ends {
+				tt.violate(c)
+				if tt.endsSession {
 					require.Equal(t, tt.want, want[*amqp.End](c).Error.Condition)
-					c.transfer(10, id, nil) // crosses the end and is passed over
+					c.transfer(10, id, nil) // ignored: sent before our End
 					c.send(&amqp.End{})
 					c.send(&amqp.Begin{IncomingWindow: 10})
 					want[*amqp.Begin](c)
@@ -337,7 +337,7 @@ func TestBreachesOfTheProtocolEndWhatTheyBreach(t *testing.T) {
 	}
 }
 
-func TestRequestWithoutPropertiesDetachesItsLink(t *testing.T) {
+func TestRequest_WithoutPropertiesDetaches(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		c.transfer(10, 5, nil)
 		require.IsType(t, &amqp.Accepted{}, want[*amqp.Disposition](c).State)
@@ -345,7 +345,7 @@ func TestRequestWithoutPropertiesDetachesItsLink(t *testing.T) {
 	})
 }
 
-func TestFlowIsEchoed(t *testing.T) {
+func TestFlow_Echo(t *testing.T) {
 	onTheWire(t, func(t *testing.T, w *env, c *wire) {
 		c.send(&amqp.Flow{IncomingWindow: 5000, OutgoingWindow: 5000, NextIncomingID: new(uint32), Echo: true})
 		f := sessionFlow(c)
@@ -363,10 +363,10 @@ func sessionFlow(c *wire) *amqp.Flow {
 	}
 }
 
-func TestWrongHandshakesAreCutOff(t *testing.T) {
+func TestHandshake_DropsInvalidPeers(t *testing.T) {
 	for name, bytes := range map[string]string{
 		"HTTP": "GET / HTTP/1.1\r\n\r\n", "AMQP 0.9": "AMQP\x00\x00\x09\x01", "no SASL": "AMQP\x00\x01\x00\x00", "TLS": "AMQP\x02\x01\x00\x00", "nothing": "",
-		"SASL, then silence of the wrong kind": "AMQP\x03\x01\x00\x00" + "\x00\x00\x00\x08\x02\x01\x00\x00",
+		"empty SASL frame": "AMQP\x03\x01\x00\x00" + "\x00\x00\x00\x08\x02\x01\x00\x00",
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -383,7 +383,7 @@ func TestWrongHandshakesAreCutOff(t *testing.T) {
 	}
 }
 
-func TestFramesWaitForTheWindow(t *testing.T) {
+func TestTransfer_WaitsForSessionWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, servicebus.Options{})
 		for range 2 {
@@ -436,6 +436,6 @@ func TestFramesWaitForTheWindow(t *testing.T) {
 		want[*amqp.Detach](c)
 		window(22, 100)
 		c.send(&amqp.Close{})
-		want[*amqp.Close](c) // and no frame of a link that is gone
+		want[*amqp.Close](c) // no frames for the detached link precede it
 	})
 }

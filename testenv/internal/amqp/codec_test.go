@@ -66,7 +66,7 @@ func golden() []struct {
 	}
 }
 
-func TestGoldenBytes(t *testing.T) {
+func TestCodec_GoldenBytes(t *testing.T) {
 	for _, tt := range golden() {
 		t.Run(tt.name, func(t *testing.T) {
 			encoded, err := amqp.Append(nil, tt.value)
@@ -85,7 +85,7 @@ func TestGoldenBytes(t *testing.T) {
 	}
 }
 
-func TestLongFormsAreReadAndLargeValuesKeepTheirForm(t *testing.T) {
+func TestCodec_LongForms(t *testing.T) {
 	for name, in := range map[string]string{
 		"bool of one byte": "5601", "uint in full": "7000000001", "ulong in full": "800000000000000001", "int in full": "7100000001",
 		"long in full": "810000000000000001", "binary of 32 bits": "b0000000020102", "string of 32 bits": "b10000000161",
@@ -119,7 +119,7 @@ func TestLongFormsAreReadAndLargeValuesKeepTheirForm(t *testing.T) {
 	}
 }
 
-func TestMalformedValuesAreErrors(t *testing.T) {
+func TestReader_RejectsMalformedValues(t *testing.T) {
 	for name, in := range map[string]string{
 		"nothing": "", "unknown constructor": "3f", "unknown fixed constructor": "57ff", "unknown wide constructor": "c5010000",
 		"short number": "8000", "bad boolean": "5602", "string beyond the end": "a105616263", "huge binary": "b0ffffffff00",
@@ -140,7 +140,7 @@ func TestMalformedValuesAreErrors(t *testing.T) {
 	}
 }
 
-func TestNestingIsBounded(t *testing.T) {
+func TestReader_LimitsNesting(t *testing.T) {
 	b := []byte{0x45}
 	for range 100 {
 		b = append([]byte{0xd0, 0, 0, 0, 0, 0, 0, 0, 1}, b...)
@@ -153,7 +153,7 @@ func TestNestingIsBounded(t *testing.T) {
 	require.ErrorContains(t, err, "nested")
 }
 
-func TestGoValuesThatAreNoAMQPValuesAreRefused(t *testing.T) {
+func TestAppend_RejectsUnsupportedTypes(t *testing.T) {
 	for _, v := range []any{1, struct{}{}, amqp.List{1}, amqp.Map{{Key: 1}}, amqp.Array{Code: 0x50, Items: []any{"x"}},
 		amqp.Array{Code: 0x55, Items: []any{int64(1000)}}, amqp.Described{Descriptor: 1}} {
 		_, err := amqp.Append(nil, v)
@@ -172,7 +172,7 @@ func FuzzValue(f *testing.F) {
 		r, s := amqp.NewReader(b), amqp.NewReader(b)
 		v, err := r.Value()
 		_, skipErr := s.Skip()
-		require.Equal(t, err == nil, skipErr == nil, "decoding says %v, skipping says %v", err, skipErr)
+		require.Equal(t, err == nil, skipErr == nil, "Value error: %v, Skip error: %v", err, skipErr)
 		if err != nil {
 			return
 		}

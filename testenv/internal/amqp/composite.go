@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A compositeWriter appends a described list and leaves out the null fields at its end, as the
-// standard asks.
+// A compositeWriter appends a described list, omitting trailing null fields as the standard
+// recommends.
 type compositeWriter struct {
 	dst   []byte
 	start int
@@ -26,14 +26,14 @@ func (w *compositeWriter) null() {
 	w.count++
 }
 
-// set marks what has been appended as a field that is not null.
+// set records the appended bytes as a non-null field.
 func (w *compositeWriter) set() {
 	w.count++
 	w.end, w.used = len(w.dst), w.count
 }
 
-// set0 marks the fields so far as ones to keep, null or not.
-func (w *compositeWriter) set0() { w.end, w.used = len(w.dst), w.count }
+// keepNulls keeps all fields written so far, including trailing nulls.
+func (w *compositeWriter) keepNulls() { w.end, w.used = len(w.dst), w.count }
 
 func (w *compositeWriter) bool(v bool) {
 	if !v {
@@ -105,8 +105,8 @@ func (w *compositeWriter) symbol(v Symbol) {
 	w.set()
 }
 
-// any appends a value that came from a decoder or was made by this package, so that it can be
-// encoded.
+// any appends a value that is known to be encodable, because it was decoded or built by this
+// package.
 func (w *compositeWriter) any(v any) {
 	if v == nil {
 		w.null()
@@ -130,7 +130,7 @@ func (w *compositeWriter) fields(m Map) {
 
 func (w *compositeWriter) ms(d time.Duration) { w.u32(uint32(d / time.Millisecond)) }
 
-// part appends a field that writes itself, or null.
+// part appends the field that f encodes, or null if it is not present.
 func (w *compositeWriter) part(present bool, f func([]byte) []byte) {
 	if !present {
 		w.null()
@@ -150,8 +150,8 @@ func (w *compositeWriter) done() []byte {
 	return shorten(dst, w.start)
 }
 
-// A compositeReader reads the fields of a list in order. A field that is null or missing leaves its
-// target as it is. The first error sticks.
+// A compositeReader reads the fields of a list in order. A null or missing field leaves its target
+// unchanged. The first error is sticky.
 type compositeReader struct {
 	r     Reader
 	count int
@@ -167,7 +167,7 @@ func (r *Reader) composite() compositeReader {
 	case code == codeList0:
 		return compositeReader{}
 	case code != codeList8 && code != codeList32:
-		return compositeReader{err: malformed("constructor %#02x where a list should be", code)}
+		return compositeReader{err: malformed("expected a list, got constructor %#02x", code)}
 	}
 
 	items, count, err := r.compoundHeader(code)
@@ -231,7 +231,7 @@ func (f *compositeReader) u32(dst *uint32) {
 	case codeUint:
 		n, err = f.r.uint(4)
 	default:
-		err = malformed("constructor %#02x where a uint should be", code)
+		err = malformed("expected a uint, got constructor %#02x", code)
 	}
 
 	f.err = err
@@ -272,7 +272,7 @@ func (f *compositeReader) symbols(dst *[]Symbol) {
 	}
 }
 
-// skip passes over one field of any type, checking that it is well-formed.
+// skip validates and skips one field of any type.
 func (f *compositeReader) skip() {
 	if f.next() {
 		_, f.err = f.r.Skip()
@@ -292,7 +292,7 @@ func (f *compositeReader) described(g func(descriptor uint64, r *Reader) error) 
 	f.err = g(d, &f.r)
 }
 
-// close passes over fields that are not known, and returns the first error.
+// close skips unknown trailing fields and returns the first error.
 func (f *compositeReader) close() error {
 	for f.err == nil && f.count > 0 {
 		f.skip()
@@ -303,15 +303,14 @@ func (f *compositeReader) close() error {
 	return f.err
 }
 
-// descriptor reads the descriptor of a type of the standard, which is a ulong here and its name
-// elsewhere.
+// descriptor reads a numeric descriptor. Symbolic descriptors are not supported.
 func (r *Reader) descriptor() (uint64, error) {
 	code, err := r.byte()
 	if err != nil {
 		return 0, err
 	}
 	if code != codeDescribed {
-		return 0, malformed("constructor %#02x where a described type should begin", code)
+		return 0, malformed("expected a described type, got constructor %#02x", code)
 	}
 
 	v, err := r.Value()

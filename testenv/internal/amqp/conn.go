@@ -10,25 +10,23 @@ import (
 	"time"
 )
 
-// A Handler is what is behind the links of a connection. The connection's reader calls it, one
-// frame at a time and with no lock held, so that it may call every method of [Conn], [Session] and
-// [Link]. What takes time it must do in a goroutine of its own, or the connection stands still;
-// only Opened may block.
+// A Handler receives a connection's events. The reader goroutine calls it one frame at a time with
+// no lock held, so it may call any method of [Conn], [Session] and [Link]. Only Opened may block;
+// other slow work would stall the connection and needs its own goroutine.
 type Handler interface {
-	// Opened tells that the connection is open.
+	// Opened is called when the connection opens.
 	Opened(c *Conn)
-	// Attach asks for a decision on a new link: the handler calls [Link.Accept] or [Link.Refuse],
-	// at once or later.
+	// Attach is called for a new link. The handler must eventually call [Link.Accept] or
+	// [Link.Refuse].
 	Attach(l *Link)
-	// Credit tells that the peer is ready for messages on a link whose receiver it is.
+	// Credit is called when a receiving peer is ready for messages.
 	Credit(l *Link)
-	// Message hands over a message that arrived. Unless m.Settled, [Link.Settle] with its ID must
-	// follow once.
+	// Message is called for each incoming message. Unless m.Settled, the handler must call
+	// [Link.Settle] once with m.ID.
 	Message(l *Link, m Incoming)
-	// Decided hands over what the peer decided about a delivery.
+	// Decided is called with the peer's disposition of a delivery.
 	Decided(s *Session, d Decision)
-	// Detached tells that a link that was accepted is gone, for whatever reason. It is called once
-	// for each link.
+	// Detached is called once when an accepted link ends for any reason.
 	Detached(l *Link)
 }
 
@@ -39,7 +37,7 @@ type Config struct {
 	ContainerID string
 	// MaxFrameSize is the largest frame that is accepted, in bytes. Defaults to 65536.
 	MaxFrameSize uint32
-	// IdleTimeout closes the connection when the peer sends nothing for so long. Defaults to 4
+	// IdleTimeout closes the connection if the peer sends nothing for this long. Defaults to 4
 	// minutes.
 	IdleTimeout time.Duration
 	// Window is the incoming window of each session, in frames. Defaults to 5000.
@@ -61,44 +59,44 @@ type Conn struct {
 	cfg  Config
 	nc   net.Conn
 	in   frameReader
-	wake chan struct{} // tells the writer that out is not empty
+	wake chan struct{} // signals the writer that out is not empty
 	tick chan time.Duration
 	done chan struct{} // closed when the connection ends
 
-	user, secret string // of SASL PLAIN; set before Opened
+	user, secret string // SASL PLAIN credentials; set before Opened
 
 	lastRead atomic.Int64 // time of the last frame, in Unix nanoseconds
 
 	mu           sync.Mutex
-	out          []byte              // guarded by mu; what the writer has not taken yet
+	out          []byte              // guarded by mu; bytes queued for the writer
 	sessions     map[uint16]*Session // guarded by mu
-	endsDue      map[uint16]int      // guarded by mu; End frames that the peer still owes for sessions that we ended
+	endsDue      map[uint16]int      // guarded by mu; End frames expected from the peer, by channel
 	peerMaxFrame uint32              // guarded by mu
 	opened       bool                // guarded by mu
 	closing      bool                // guarded by mu; a Close frame has been queued
 	ended        bool                // guarded by mu; done is closed
 	mute         Mute                // guarded by mu
-	starved      map[*Link]struct{}  // guarded by mu; links that were refused credit because too much is queued
+	starved      map[*Link]struct{}  // guarded by mu; links blocked by backpressure
 }
 
-// highWater is how many bytes may be queued before links get no more messages to send. Messages
-// that wait here would be locked and age, and use memory twice.
+// highWater is the number of queued bytes at which links stop taking messages. A queued message
+// uses up its lock duration and is held in memory twice.
 const highWater = 1 << 20
 
-// Mute tells what a connection keeps back.
+// Mute selects which outgoing frames a connection withholds.
 type Mute int
 
-// The kinds of muteness.
+// Mute modes.
 const (
 	// Speaking is the normal state.
 	Speaking Mute = iota
-	// MuteFrames keeps back every frame but the empty ones that keep the connection alive.
+	// MuteFrames withholds all frames except heartbeats.
 	MuteFrames
-	// MuteAll keeps back everything.
+	// MuteAll withholds all frames.
 	MuteAll
 )
 
-// NewConn returns a connection over nc, which it owns from now on.
+// NewConn returns a connection that takes ownership of nc.
 func NewConn(nc net.Conn, cfg Config) *Conn {
 	if cfg.ContainerID == "" {
 		cfg.ContainerID = "embedded-servicebus"
@@ -125,8 +123,8 @@ func NewConn(nc net.Conn, cfg Config) *Conn {
 	return c
 }
 
-// Serve runs the connection until it ends, and returns when all its goroutines have. The error
-// tells why it ended; it is nil when one of the two peers closed it.
+// Serve runs the connection and returns once it and its goroutines have ended. The error is nil if
+// either peer closed it normally.
 func (c *Conn) Serve() error {
 	written := make(chan struct{})
 	go func() {
@@ -152,18 +150,17 @@ func (c *Conn) Serve() error {
 	return err
 }
 
-// errClosed ends the reader after a Close frame of the peer.
+// errClosed stops the reader after the peer's Close frame.
 var errClosed = errors.New("amqp: connection closed")
 
-// Close closes the connection with an error, or without one, after everything queued before has
-// been sent.
+// Close sends all queued frames and then closes the connection. e may be nil.
 func (c *Conn) Close(e *Error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closing || c.ended {
 		return
 	}
-	if !c.opened { // the standard wants an Open before a Close
+	if !c.opened { // the standard requires Open before Close
 		c.opened = true
 		c.sendLocked(0, &Open{ContainerID: c.cfg.ContainerID})
 	}
@@ -172,16 +169,16 @@ func (c *Conn) Close(e *Error) {
 	time.AfterFunc(closeGrace, c.end)
 }
 
-// Drop cuts the connection at once. Over TCP the peer sees a reset.
+// Drop closes the connection immediately. Over TCP, the peer sees a reset.
 func (c *Conn) Drop() {
 	if t, ok := c.nc.(*net.TCPConn); ok {
-		_ = t.SetLinger(0) // a failure only makes the cut less rude
+		_ = t.SetLinger(0) // on failure, the peer sees a normal close
 	}
 	_ = c.nc.Close()
 	c.end()
 }
 
-// SetMute keeps frames back, or lets them go again.
+// SetMute withholds or releases outgoing frames.
 func (c *Conn) SetMute(m Mute) {
 	c.mu.Lock()
 	c.mute = m
@@ -189,7 +186,7 @@ func (c *Conn) SetMute(m Mute) {
 	c.signal()
 }
 
-// SendRaw sends bytes as they are, for tests of how a peer bears garbage.
+// SendRaw sends b unframed, for handshakes and to test how a peer handles invalid data.
 func (c *Conn) SendRaw(b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -203,7 +200,7 @@ func (c *Conn) end() {
 	if !c.ended {
 		c.ended = true
 		close(c.done)
-		_ = c.nc.SetWriteDeadline(time.Now().Add(closeGrace)) // a peer that does not read must not hold the writer
+		_ = c.nc.SetWriteDeadline(time.Now().Add(closeGrace)) // a peer that stops reading must not block the writer
 	}
 }
 
@@ -225,21 +222,21 @@ func (c *Conn) takeLinks() []*Link {
 	return links
 }
 
-// feed asks the handler for the messages that links had to wait for.
-func (c *Conn) feed() {
+// resumeLinks calls the handler's Credit for links that backpressure had blocked.
+func (c *Conn) resumeLinks() {
 	c.mu.Lock()
-	var hungry []*Link
+	var resumed []*Link
 	if len(c.starved) > 0 && len(c.out) < highWater {
 		for l := range c.starved {
 			if len(l.session.waiting) == 0 {
 				delete(c.starved, l)
-				hungry = append(hungry, l)
+				resumed = append(resumed, l)
 			}
 		}
 	}
 
 	c.mu.Unlock()
-	for _, l := range hungry {
+	for _, l := range resumed {
 		c.cfg.Handler.Credit(l)
 	}
 }

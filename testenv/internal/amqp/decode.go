@@ -11,13 +11,12 @@ import (
 // ErrMalformed is wrapped by every decoding error.
 var ErrMalformed = errors.New("amqp: malformed encoding")
 
-// maxDepth bounds the nesting of values. The standard has no bound; no client nests even half as
-// deep.
+// maxDepth limits value nesting. The standard sets no limit, but no client comes close to this one.
 const maxDepth = 64
 
-// A Reader decodes values from a byte slice. It never copies more than it returns, and it decodes
-// at most as many values as the slice has bytes, plus a few: arrays of values without a body (null,
-// true) cannot make it allocate at will.
+// A Reader decodes values from a byte slice, copying only what it returns. The number of values is
+// limited to about the input length, so arrays of zero-width values (null, true) cannot force large
+// allocations.
 type Reader struct {
 	b      []byte
 	budget int
@@ -39,7 +38,7 @@ func malformed(format string, args ...any) error {
 
 func (r *Reader) take(n int) ([]byte, error) {
 	if n < 0 || n > len(r.b) {
-		return nil, malformed("%d bytes wanted, %d left", n, len(r.b))
+		return nil, malformed("need %d bytes, have %d", n, len(r.b))
 	}
 	p := r.b[:n:n]
 	r.b = r.b[n:]
@@ -48,7 +47,7 @@ func (r *Reader) take(n int) ([]byte, error) {
 
 func (r *Reader) byte() (byte, error) {
 	if len(r.b) == 0 {
-		return 0, malformed("input ends where a value should begin")
+		return 0, malformed("unexpected end of input")
 	}
 	c := r.b[0]
 	r.b = r.b[1:]

@@ -1,9 +1,9 @@
 package amqp
 
-// transferOverhead is more than the header and the fields of a transfer frame ever take.
+// transferOverhead is an upper bound on the size of a transfer frame's header and fields.
 const transferOverhead = 128
 
-// creditLocked takes over the credit that a receiving peer gives.
+// creditLocked applies the link credit in a receiving peer's flow frame.
 func (l *Link) creditLocked(f *Flow) {
 	if !l.attach.Receiver || f.LinkCredit == nil {
 		return
@@ -14,18 +14,18 @@ func (l *Link) creditLocked(f *Flow) {
 		count = *f.DeliveryCount
 	}
 
-	// Counts are serial numbers, and credit may be anything up to the largest uint: what is under
-	// way is taken off it.
-	underWay := l.deliveryCount - count
+	// Subtract in-flight deliveries. Counts are serial numbers that wrap, and credit can be as high
+	// as the maximum uint.
+	inFlight := l.deliveryCount - count
 	l.credit = 0
-	if int32(underWay) < 0 || *f.LinkCredit > underWay {
-		l.credit = *f.LinkCredit - underWay
+	if int32(inFlight) < 0 || *f.LinkCredit > inFlight {
+		l.credit = *f.LinkCredit - inFlight
 	}
 
 	l.drain = f.Drain
 }
 
-// endDrain uses up the credit that a draining peer gave and that no message used.
+// endDrain completes a drain by discarding unused credit.
 func (l *Link) endDrain() {
 	c := l.session.conn
 	c.mu.Lock()
@@ -39,9 +39,8 @@ func (l *Link) endDrain() {
 	l.drain = false
 }
 
-// Reserve takes one credit of a receiving peer, for one message that will follow. It reports false
-// without credit, and while more is queued than the peer takes; then the handler's Credit is called
-// again later.
+// Reserve takes one credit for a later Deliver. It returns false if there is no credit or the
+// connection is backed up; the handler's Credit is called when that changes.
 func (l *Link) Reserve() bool {
 	c := l.session.conn
 	c.mu.Lock()
@@ -60,7 +59,7 @@ func (l *Link) Reserve() bool {
 	return true
 }
 
-// Unreserve returns a credit that no message used.
+// Unreserve returns an unused credit.
 func (l *Link) Unreserve() {
 	c := l.session.conn
 	c.mu.Lock()
@@ -103,7 +102,7 @@ func (l *Link) Deliver(tag []byte, settled bool, payload []byte) bool {
 	}
 }
 
-// transferLocked sends a frame when the peer's window is open, and keeps it otherwise.
+// transferLocked sends a frame, or queues it if the peer's session window is full.
 func (s *Session) transferLocked(l *Link, t Transfer) {
 	if len(s.waiting) > 0 || int32(s.peerWindow) <= 0 {
 		t.Payload = append([]byte(nil), t.Payload...)

@@ -1,13 +1,11 @@
-// Package amqp is the AMQP 1.0 wire codec of the embedded Service Bus, and the server's half of a
-// connection.
+// Package amqp implements the AMQP 1.0 codec and server connection for the Service Bus emulator.
 //
 // The codec follows the OASIS standard (amqp-core-types, -transport, -messaging, -security). It
-// keeps the exact type of every value, so that a ulong message id leaves as a ulong, and it can
-// split a message into its encoded sections, so that a message is handed on byte for byte. Decoding
-// never panics, and never allocates more than a small multiple of its input. Transactions are not
-// implemented; a frame that asks for one is refused.
+// preserves exact types, so a ulong message ID stays a ulong, and it can split a message into
+// encoded sections to forward them byte for byte. Decoding never panics, and allocates at most a
+// small multiple of its input. Transactions are not implemented and are rejected.
 //
-// [Conn] is one server connection over any net.Conn. It needs no clock but package time, and every
-// goroutine it starts ends with [Conn.Serve], so that it runs inside testing/synctest bubbles. The
-// package imports no Azure code on purpose: the unmodified clients are its judges.
+// [Conn] serves one connection over any net.Conn. It works in a testing/synctest bubble, because it
+// uses only package time and its goroutines end with [Conn.Serve]. The package deliberately imports
+// no Azure code, so the SDKs are an independent check on it.
 package amqp

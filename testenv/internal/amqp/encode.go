@@ -51,7 +51,8 @@ const (
 	codeArray32    = 0xf0
 )
 
-// Append appends the shortest encoding of v. It fails on a Go type that is no AMQP value.
+// Append appends the shortest encoding of v. It returns an error if v's type has no AMQP
+// equivalent.
 func Append(dst []byte, v any) ([]byte, error) {
 	if d, ok := v.(Described); ok {
 		dst, err := Append(append(dst, codeDescribed), d.Descriptor)
@@ -161,8 +162,8 @@ func pick3(zero, short bool, a, b, c byte) byte {
 	return pick(short, b, c)
 }
 
-// appendBody appends v without its constructor, in the form that code asks for: this is what array
-// items need too.
+// appendBody appends v in the encoding that code selects, without a constructor, as array items
+// require.
 func appendBody(dst []byte, code byte, v any) ([]byte, error) {
 	switch v := v.(type) {
 	case nil:
@@ -220,7 +221,7 @@ func appendBody(dst []byte, code byte, v any) ([]byte, error) {
 
 func want(got, code byte) error {
 	if got != code {
-		return fmt.Errorf("amqp: encode: a value of constructor %#02x stands in an array of %#02x", code, got)
+		return fmt.Errorf("amqp: encode: value with constructor %#02x in an array of %#02x", code, got)
 	}
 	return nil
 }

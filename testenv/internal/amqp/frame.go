@@ -12,7 +12,7 @@ const (
 	// headerSize is the size of a frame header without an extended header, and of a protocol
 	// header.
 	headerSize = 8
-	// minMaxFrameSize is the smallest max-frame-size that the standard lets a peer ask for.
+	// minMaxFrameSize is the smallest max-frame-size that the standard allows.
 	minMaxFrameSize = 512
 )
 
@@ -54,7 +54,7 @@ func (f *frameReader) protocolHeader() (byte, error) {
 	return h[4], nil
 }
 
-// A ProtocolError tells that a peer does not speak AMQP 1.0. It is an [ErrMalformed].
+// A ProtocolError reports that a peer is not using AMQP 1.0. It wraps [ErrMalformed].
 type ProtocolError struct{ Header [headerSize]byte }
 
 func (e *ProtocolError) Error() string {
@@ -64,13 +64,13 @@ func (e *ProtocolError) Error() string {
 // Unwrap returns ErrMalformed.
 func (e *ProtocolError) Unwrap() error { return ErrMalformed }
 
-// Speaks names what the peer speaks instead, or returns "" when it is nothing known.
+// Speaks returns the protocol that the peer appears to use, or "" if it is unknown.
 func (e *ProtocolError) Speaks() string {
 	switch {
 	case e.Header[0] == 0x16 && e.Header[1] == 3:
 		return "TLS"
 	case string(e.Header[:4]) == "GET ":
-		return "HTTP, as for AMQP over WebSockets"
+		return "HTTP or WebSockets on the AMQP port"
 	}
 	return ""
 }
@@ -85,7 +85,7 @@ func (f *frameReader) next() (Frame, error) {
 	size := binary.BigEndian.Uint32(h[:])
 	offset := 4 * uint32(h[4])
 	if size < headerSize || size > f.max || offset < headerSize || offset > size {
-		return Frame{}, malformed("frame of %d bytes with its body at %d; at most %d bytes were agreed on",
+		return Frame{}, malformed("invalid frame: size %d, data offset %d, negotiated maximum %d",
 			size, offset, f.max)
 	}
 
@@ -105,7 +105,7 @@ func (f *frameReader) next() (Frame, error) {
 func parseFrame(kind byte, channel uint16, b []byte) (Frame, error) {
 	fr := Frame{Type: kind, Channel: channel}
 	if kind > frameSASL {
-		return Frame{}, malformed("frame of the unknown type %d", kind)
+		return Frame{}, malformed("unknown frame type %d", kind)
 	}
 	if len(b) == 0 {
 		return fr, nil

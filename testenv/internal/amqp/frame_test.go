@@ -50,7 +50,7 @@ func frames() []struct {
 	}
 }
 
-func TestGoldenFrames(t *testing.T) {
+func TestFrame_GoldenBytes(t *testing.T) {
 	for _, tt := range frames() {
 		t.Run(tt.name, func(t *testing.T) {
 			b := amqp.AppendBody(nil, tt.body)
@@ -62,11 +62,11 @@ func TestGoldenFrames(t *testing.T) {
 	}
 }
 
-func TestEmptyFrameHasOnlyItsHeader(t *testing.T) {
+func TestAppendFrame_EmptyFrame(t *testing.T) {
 	require.Equal(t, "0000000802000007", hex.EncodeToString(amqp.AppendFrame(nil, amqp.Frame{Channel: 7})))
 }
 
-func TestMalformedBodiesAreErrors(t *testing.T) {
+func TestParseBody_RejectsMalformedInput(t *testing.T) {
 	for name, in := range map[string]string{
 		"unknown performative": "00532045", "no list": "00531040", "named": "00a3016145",
 		"field of another type": "005310c00401a00161", "too many bytes": "0053174500", "bytes after the last field": "005317c002004040",
@@ -82,7 +82,7 @@ func TestMalformedBodiesAreErrors(t *testing.T) {
 	}
 }
 
-func TestUnknownFieldsAtTheEndArePassedOver(t *testing.T) {
+func TestParseBody_SkipsUnknownFields(t *testing.T) {
 	b, err := hex.DecodeString("005316c0070552024140500141")
 	require.NoError(t, err)
 	b[4] = byte(len(b) - 5)

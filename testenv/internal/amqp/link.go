@@ -8,8 +8,8 @@ const (
 	linkGone
 )
 
-// Link is the server's end of one link. Its fields are guarded by the connection's mutex, but for
-// Data and attach.
+// Link is the server's end of a link. The connection's mutex guards all fields except Data and
+// attach.
 type Link struct {
 	// Data belongs to the handler, which sets it before it accepts the link.
 	Data any
@@ -21,10 +21,10 @@ type Link struct {
 	deliveryCount uint32
 	drain         bool
 
-	// What follows is for links on which the peer sends.
-	grant      uint32 // the credit that is granted anew when half of it is used
+	// The remaining fields apply when the peer is the sender.
+	grant      uint32 // credit to restore once half is used
 	maxMessage uint64
-	partial    Incoming // the message whose last frame has not arrived; only the reader touches it
+	partial    Incoming // incomplete multi-frame message; reader goroutine only
 	assembling bool
 	oversized  bool // the partial message is above maxMessage, and its payload is dropped
 }
@@ -52,7 +52,7 @@ func (l *Link) Session() *Session { return l.session }
 // Conn returns the connection of the link.
 func (l *Link) Conn() *Conn { return l.session.conn }
 
-// Attach returns what the peer asked for.
+// Attach returns the peer's attach frame.
 func (l *Link) Attach() Attach { return l.attach }
 
 // Name returns the name of the link.
@@ -67,19 +67,18 @@ func (l *Link) Attached() bool {
 	return c.stateOf(l) == linkAttached && !c.isEnded()
 }
 
-// Terms are what an accepted link gets.
+// Terms holds the parameters of an accepted link.
 type Terms struct {
-	// Credit is granted to a peer that sends, and granted anew when half of it is used; 0 grants
-	// none.
+	// Credit is granted to a sending peer and replenished once half is used. Zero grants none.
 	Credit uint32
-	// MaxMessageSize bounds the messages of a peer that sends, in bytes.
+	// MaxMessageSize limits a sending peer's messages, in bytes.
 	MaxMessageSize uint64
 	Properties     Map
-	// Filter replaces the filter of the source in the answer, when it is not nil.
+	// Filter, if set, replaces the source filter in the response.
 	Filter Map
 }
 
-// Accept attaches the link. It reports false when the peer has gone meanwhile.
+// Accept attaches the link. It returns false if the peer has already detached or disconnected.
 func (l *Link) Accept(t Terms) bool {
 	c := l.session.conn
 	c.mu.Lock()
@@ -107,7 +106,7 @@ func (l *Link) Accept(t Terms) bool {
 	return true
 }
 
-// replyLocked answers an attach. Without source and target it announces a refusal.
+// replyLocked responds to an attach. A nil source and target signal rejection.
 func (l *Link) replyLocked(src *Source, dst *Target, maxMessage uint64) {
 	a := l.attach
 	reply := &Attach{
@@ -125,7 +124,7 @@ func (l *Link) replyLocked(src *Source, dst *Target, maxMessage uint64) {
 	l.session.conn.sendLocked(l.session.channel, reply)
 }
 
-// Refuse refuses the link: it is attached without a terminus and detached with the error at once.
+// Refuse rejects the link by attaching it without a terminus and immediately detaching it with e.
 func (l *Link) Refuse(e *Error) {
 	c := l.session.conn
 	c.mu.Lock()
@@ -152,13 +151,13 @@ func (l *Link) Detach(e *Error) {
 
 func (l *Link) detachLocked(e *Error) {
 	s := l.session
-	l.goneLocked()
+	l.removeLocked()
 	s.detachesDue[l.attach.Handle]++
 	s.conn.sendLocked(s.channel, &Detach{Handle: l.attach.Handle, Closed: true, Error: e})
 }
 
-// goneLocked forgets the link and everything that belongs to it.
-func (l *Link) goneLocked() {
+// removeLocked removes the link, its unsettled deliveries and its queued frames.
+func (l *Link) removeLocked() {
 	s := l.session
 	l.state = linkGone
 	delete(s.links, l.attach.Handle)
@@ -180,9 +179,8 @@ func (l *Link) goneLocked() {
 	s.waiting = kept
 }
 
-// Settle sends the final state of a delivery: of one that arrived, or as the answer to a decision
-// of the peer. On a link that is gone it does nothing, because the peer has forgotten the delivery
-// and would take the frame as a fault.
+// Settle sends the final state of an incoming delivery, or confirms the peer's disposition. It does
+// nothing on a detached link, because the peer would treat the frame as a protocol error.
 func (l *Link) Settle(id uint32, st State) {
 	c := l.session.conn
 	c.mu.Lock()
@@ -192,7 +190,7 @@ func (l *Link) Settle(id uint32, st State) {
 	}
 }
 
-// Grant sets the credit of a peer that sends to n and tells it.
+// Grant sets a sending peer's credit to n and sends a flow frame.
 func (l *Link) Grant(n uint32) {
 	c := l.session.conn
 	c.mu.Lock()
@@ -256,9 +254,8 @@ func (l *Link) onTransfer(t *Transfer) error {
 	return nil
 }
 
-// rejectSize answers a message that is larger than the limit. Python and JavaScript programs were
-// seen to get a rejected transfer from the service, older .NET programs a detached link: the
-// evidence is mixed.
+// rejectSize rejects an oversized message. Reports on Azure differ: Python and JavaScript clients
+// saw a rejected transfer, and older .NET clients a detached link.
 func (l *Link) rejectSize(m Incoming) {
 	if !m.Settled {
 		l.Settle(
@@ -278,7 +275,7 @@ func (c *Conn) stateOf(l *Link) linkState {
 	return l.state
 }
 
-// consume takes one credit of a peer that sends, and renews it when half is used.
+// consume uses one of a sending peer's credits, and replenishes them once half are used.
 func (l *Link) consume() bool {
 	c := l.session.conn
 	c.mu.Lock()

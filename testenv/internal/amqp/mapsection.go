@@ -26,7 +26,7 @@ func EachPair(section []byte, f func(key, value []byte) error) error {
 		return err
 	}
 	if code != codeMap8 && code != codeMap32 {
-		return malformed("constructor %#02x where a map should be", code)
+		return malformed("expected a map, got constructor %#02x", code)
 	}
 
 	items, count, err := r.compoundHeader(code)
@@ -71,7 +71,8 @@ func (m *MapSection) Raw(pairs []byte, count int) {
 	m.count += 2 * uint32(count)
 }
 
-// Put appends a pair. It fails on values that are no AMQP values, and leaves the section as it was.
+// Put appends a pair. If it cannot be encoded, Put returns an error and leaves the section
+// unchanged.
 func (m *MapSection) Put(key, value any) error {
 	n := len(m.dst)
 	dst, err := Append(m.dst, key)
@@ -86,7 +87,7 @@ func (m *MapSection) Put(key, value any) error {
 	return nil
 }
 
-// Long appends a pair of a symbol and a long, without the detour over an interface.
+// Long appends a symbol key and a long value without boxing them in interfaces.
 func (m *MapSection) Long(key Symbol, v int64) {
 	m.number(key, codeLong, uint64(v))
 }

@@ -41,8 +41,8 @@ type Properties struct {
 	ReplyToGroupID     *string
 }
 
-// Message is a decoded message, to build one or to look into one. A section that is nil is left
-// out; the body is Data, or Sequence, or Value, whichever BodyKind tells.
+// Message is a decoded message. Nil sections are omitted when encoding. BodyKind selects Data,
+// Sequence or Value as the body.
 type Message struct {
 	Header                *Header
 	DeliveryAnnotations   Map
@@ -59,7 +59,7 @@ type Message struct {
 // BodyKind is the kind of body section that a message has.
 type BodyKind int
 
-// The kinds of bodies. The standard allows several sections of the kinds data and sequence.
+// Body kinds. The standard allows multiple data or sequence sections.
 const (
 	BodyNone BodyKind = iota
 	BodyData
@@ -79,11 +79,11 @@ func AppendHeader(dst []byte, h Header) []byte {
 	w.mode(h.Priority)
 	w.u32p(h.TTL)
 	w.bool(h.FirstAcquirer)
-	w.u32(h.DeliveryCount) // zero too: Java reads the field without asking for it
+	w.u32(h.DeliveryCount) // even if zero: the Java SDK assumes it is present
 	return w.done()
 }
 
-// AppendMessage appends the encoding of a message. It fails on values that are no AMQP values.
+// AppendMessage appends the encoding of m. It returns an error if a value has no AMQP equivalent.
 func AppendMessage(dst []byte, m Message) ([]byte, error) {
 	if m.Header != nil {
 		dst = AppendHeader(dst, *m.Header)
@@ -113,7 +113,7 @@ func AppendMessage(dst []byte, m Message) ([]byte, error) {
 	return dst, err
 }
 
-// list returns the fields in order, without the null ones at the end.
+// list returns the fields in order, without trailing nulls.
 func (p *Properties) list() List {
 	if p == nil {
 		return nil

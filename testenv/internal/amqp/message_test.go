@@ -32,7 +32,7 @@ func full() amqp.Message {
 	}
 }
 
-func TestMessageIsReadByTheClientLibrary(t *testing.T) {
+func TestAppendMessage_DecodesWithGoAMQP(t *testing.T) {
 	b, err := amqp.AppendMessage(nil, full())
 	require.NoError(t, err)
 	var got goamqp.Message
@@ -52,7 +52,7 @@ func TestMessageIsReadByTheClientLibrary(t *testing.T) {
 	require.Equal(t, full(), again)
 }
 
-func TestMessageOfTheClientLibraryIsRead(t *testing.T) {
+func TestDecodeMessage_ReadsGoAMQP(t *testing.T) {
 	in := goamqp.Message{
 		Header:                &goamqp.MessageHeader{TTL: time.Second},
 		Properties:            &goamqp.MessageProperties{MessageID: goamqp.UUID{9}, Subject: ptr("s"), CreationTime: ptr(time.UnixMilli(5).UTC())},
@@ -75,7 +75,7 @@ func TestMessageOfTheClientLibraryIsRead(t *testing.T) {
 	require.Equal(t, []any{int64(1), int64(2), int64(300)}, v.(amqp.Array).Items)
 }
 
-func TestSplitKeepsEveryByte(t *testing.T) {
+func TestSplit_PreservesBytes(t *testing.T) {
 	sequence := amqp.Message{BodyKind: amqp.BodySequence, Sequence: []amqp.List{{"a", int32(1)}, {}}}
 	value := amqp.Message{BodyKind: amqp.BodyValue}
 	empty := amqp.Message{Properties: &amqp.Properties{}}
@@ -110,7 +110,7 @@ func b2i(b bool) int {
 	return 0
 }
 
-func TestMalformedMessagesAreErrors(t *testing.T) {
+func TestMessage_RejectsMalformedInput(t *testing.T) {
 	for name, in := range map[string]string{
 		"not a section":            "40",
 		"unknown section":          "00537940",
@@ -123,7 +123,7 @@ func TestMalformedMessagesAreErrors(t *testing.T) {
 		"sequence that is a map":   "005376c10100",
 		"data and value":           "005375a00000537740",
 		"value twice":              "0053774000537740",
-		"cut short":                "005375a005",
+		"truncated":                "005375a005",
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, err := hex.DecodeString(in)
@@ -134,9 +134,9 @@ func TestMalformedMessagesAreErrors(t *testing.T) {
 	}
 
 	for name, in := range map[string]string{
-		"header with a text for ttl": "005370c006034040a10161",
-		"message id that is a bool":  "005373c0020141",
-		"subject that is a number":   "005373c005044040405001",
+		"string as header ttl":      "005370c006034040a10161",
+		"message id that is a bool": "005373c0020141",
+		"subject that is a number":  "005373c005044040405001",
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, err := hex.DecodeString(in)
@@ -147,7 +147,7 @@ func TestMalformedMessagesAreErrors(t *testing.T) {
 	}
 }
 
-func TestMapSectionPassesRawPairsAndAddsOthers(t *testing.T) {
+func TestMapSection_MixesRawAndNewPairs(t *testing.T) {
 	src, err := amqp.AppendMessage(nil, amqp.Message{Annotations: amqp.Map{
 		{Key: amqp.Symbol("keep"), Value: nil}, {Key: uint64(3), Value: int16(1)},
 	}})

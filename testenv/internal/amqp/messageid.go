@@ -1,7 +1,7 @@
 package amqp
 
-// WithMessageID returns a properties section with the message id set; the encodings of the other
-// fields stay. A nil section gives one with the id alone. The section must be well-formed.
+// WithMessageID returns a properties section with the message ID set and the other fields'
+// encodings unchanged. section must be well-formed or nil.
 func WithMessageID(section []byte, id string) ([]byte, error) {
 	w := compose(nil, descProperties)
 	w.text(id)

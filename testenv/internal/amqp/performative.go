@@ -30,7 +30,7 @@ type Body interface {
 type Open struct {
 	ContainerID  string
 	Hostname     string
-	MaxFrameSize uint32 // 0 means the default, which has no bound
+	MaxFrameSize uint32 // 0 means unlimited
 	ChannelMax   uint16
 	IdleTimeout  time.Duration
 	Properties   Map
@@ -46,7 +46,7 @@ type Begin struct {
 	Properties     Map
 }
 
-// Attach attaches a link. Receiver tells that the sender of the frame is the receiver of messages.
+// Attach attaches a link. Receiver is true if the frame's sender takes the receiver role.
 type Attach struct {
 	Name                 string
 	Handle               uint32
@@ -87,7 +87,7 @@ type Transfer struct {
 	Payload       []byte
 }
 
-// Disposition tells the state of deliveries First to Last.
+// Disposition reports the state of deliveries First through Last.
 type Disposition struct {
 	Receiver bool
 	First    uint32
@@ -154,7 +154,7 @@ func newBody(descriptor uint64) Body {
 	return nil
 }
 
-// ParseBody decodes the body of a frame. The payload of a transfer is a part of b, not a copy.
+// ParseBody decodes a frame body. A transfer's payload aliases b.
 func ParseBody(b []byte) (Body, error) {
 	r := NewReader(b)
 	d, err := r.descriptor()
@@ -164,7 +164,7 @@ func ParseBody(b []byte) (Body, error) {
 
 	body := newBody(d)
 	if body == nil {
-		return nil, malformed("frame with the unknown performative %#x", d)
+		return nil, malformed("unknown performative %#x", d)
 	}
 
 	f := r.composite()

@@ -266,9 +266,8 @@ func (w *compositeWriter) error(e *Error) {
 		v.symbol(Symbol(e.Condition))
 		v.text(e.Description)
 		v.fields(e.Info)
-		// The service writes all three fields. The Python client waits for ever after an error with
-		// fewer.
-		v.set0()
+		// Azure sends all three fields, and the Python SDK hangs if there are fewer.
+		v.keepNulls()
 		return v.done()
 	})
 }
@@ -276,7 +275,7 @@ func (w *compositeWriter) error(e *Error) {
 func (f *compositeReader) error(dst **Error) {
 	f.described(func(d uint64, r *Reader) error {
 		if d != descError {
-			return malformed("described type %#x where an error should be", d)
+			return malformed("expected an error, got described type %#x", d)
 		}
 		c := r.composite()
 		e := &Error{}

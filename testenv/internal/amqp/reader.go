@@ -11,7 +11,7 @@ const (
 	protocolSASL = 3
 )
 
-// read shakes hands and then handles frames until the connection ends.
+// read performs the handshake and then handles frames until the connection ends.
 func (c *Conn) read() error {
 	if err := c.negotiateSASL(); err != nil {
 		return err
@@ -39,8 +39,8 @@ func (c *Conn) read() error {
 	}
 }
 
-// drain reads and forgets what the peer still sends, until it closes or the grace period ends, so
-// that closing the socket does not take the Close frame away from it.
+// drain discards incoming frames until the peer closes or the grace period ends. Closing the socket
+// earlier could keep the peer from reading the Close frame.
 func (c *Conn) drain() {
 	for {
 		fr, err := c.in.next()
@@ -60,24 +60,22 @@ func (c *Conn) expectProtocol(id byte) error {
 	}
 	c.SendRaw([]byte{'A', 'M', 'Q', 'P', id, 1, 0, 0})
 	if got != id {
-		// The standard's answer to a wrong header is the right one, and then the end.
+		// The standard requires responding with the supported header and then closing.
 		c.end()
-		return malformed("protocol id %d where %d was expected", got, id)
+		return malformed("got protocol id %d, expected %d", got, id)
 	}
 	return nil
 }
 
-// The mechanisms of Service Bus. With ANONYMOUS and MSSBCBS a client proves itself at $cbs, with
-// PLAIN by the name and the secret of a key. .NET chooses MSSBCBS, Java and Proton what they are
-// told.
+// The SASL mechanisms that Service Bus offers. With ANONYMOUS and MSSBCBS, a client authenticates
+// at $cbs; with PLAIN, by key name and secret. .NET uses MSSBCBS; Java and Proton are configurable.
 const (
 	saslAnonymous Symbol = "ANONYMOUS"
 	saslCBS       Symbol = "MSSBCBS"
 	saslPlain     Symbol = "PLAIN"
 )
 
-// negotiateSASL lets the peer in by any of the mechanisms. What it may do is decided when it
-// attaches links.
+// negotiateSASL accepts any offered mechanism. Authorization happens when links attach.
 func (c *Conn) negotiateSASL() error {
 	if err := c.expectProtocol(protocolSASL); err != nil {
 		return err
@@ -94,7 +92,7 @@ func (c *Conn) negotiateSASL() error {
 
 	init, ok := fr.Body.(*SASLInit)
 	if !ok || fr.Type != frameSASL {
-		return malformed("%T where a sasl-init was expected", fr.Body)
+		return malformed("expected sasl-init, got %T", fr.Body)
 	}
 
 	outcome := &SASLOutcome{}
@@ -115,8 +113,8 @@ func (c *Conn) negotiateSASL() error {
 	return nil
 }
 
-// plainCredentials reads the response of PLAIN (RFC 4616): an identity to act for, the user and the
-// secret, with a zero byte between them.
+// plainCredentials parses a PLAIN response (RFC 4616): authorization identity, user and secret,
+// separated by NUL.
 func plainCredentials(response []byte) (user, secret string) {
 	parts := strings.SplitN(string(response), "\x00", 3)
 	if len(parts) < 3 {
@@ -125,8 +123,7 @@ func plainCredentials(response []byte) (user, secret string) {
 	return parts[1], parts[2]
 }
 
-// Credentials returns the name and the secret of the key that the peer showed by SASL PLAIN, or
-// nothing.
+// Credentials returns the peer's SASL PLAIN key name and secret, if any.
 func (c *Conn) Credentials() (user, secret string) { return c.user, c.secret }
 
 // handle dispatches one frame.
@@ -157,7 +154,8 @@ func (c *Conn) handle(fr Frame) error {
 	}
 }
 
-// stray bears frames for a session that we ended and whose End the peer has not seen yet.
+// stray ignores frames that the peer sent before it saw our End or Close. Any other frame without a
+// session is an error.
 func (c *Conn) stray(fr Frame, closing bool) error {
 	c.mu.Lock()
 	due := c.endsDue[fr.Channel]
@@ -172,11 +170,11 @@ func (c *Conn) onOpen(o *Open) error {
 	c.mu.Lock()
 	if c.opened {
 		c.mu.Unlock()
-		return Errorf(NotAllowed, "the connection is open already")
+		return Errorf(NotAllowed, "the connection is already open")
 	}
 
 	c.opened = true
-	c.peerMaxFrame = max(minMaxFrameSize, min(pickMax(o.MaxFrameSize), 1<<20))
+	c.peerMaxFrame = max(minMaxFrameSize, min(frameLimit(o.MaxFrameSize), 1<<20))
 	c.sendLocked(0, &Open{
 		ContainerID:  c.cfg.ContainerID,
 		MaxFrameSize: c.cfg.MaxFrameSize,
@@ -192,8 +190,8 @@ func (c *Conn) onOpen(o *Open) error {
 	return nil
 }
 
-// pickMax reads the absent max-frame-size as the default, which has no bound.
-func pickMax(n uint32) uint32 {
+// frameLimit treats an absent max-frame-size as unlimited.
+func frameLimit(n uint32) uint32 {
 	if n == 0 {
 		return 1 << 31
 	}
@@ -208,10 +206,10 @@ func (c *Conn) onBegin(channel uint16, b *Begin) error {
 		return Errorf(NotAllowed, "begin before open")
 	}
 	if channel > channelMax {
-		return Errorf(NotAllowed, "channel %d is above the agreed maximum %d", channel, channelMax)
+		return Errorf(NotAllowed, "channel %d exceeds the negotiated maximum %d", channel, channelMax)
 	}
 	if c.sessions[channel] != nil {
-		return Errorf(NotAllowed, "channel %d has a session already", channel)
+		return Errorf(NotAllowed, "channel %d already has a session", channel)
 	}
 
 	c.sessions[channel] = newSession(c, channel, b)

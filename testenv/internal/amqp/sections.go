@@ -1,8 +1,7 @@
 package amqp
 
-// Sections are the encoded sections of one message, each with its descriptor, as they were
-// received. A section that the message does not have is nil. Body holds all body sections one after
-// the other. The slices are parts of the input.
+// Sections holds a message's encoded sections as received, including descriptors. Absent sections
+// are nil, and Body is the concatenation of all body sections. The slices may alias the input.
 type Sections struct {
 	Header                []byte
 	DeliveryAnnotations   []byte
@@ -15,10 +14,9 @@ type Sections struct {
 	Footer                []byte
 }
 
-// Split splits an encoded message into its sections, and checks that each is well-formed, has the
-// type that the standard gives it, and is there once, data and sequence sections excepted. Their
-// order may be any: the service takes a footer before the body too, which qpid-proton and rhea can
-// be made to send.
+// Split splits an encoded message into sections. Each must be well-formed, have its standard type
+// and, except for data and sequence sections, occur only once. Any order is accepted, because Azure
+// accepts a footer before the body, which qpid-proton and rhea can send.
 func Split(b []byte) (Sections, error) {
 	var s Sections
 	r := NewReader(b)
@@ -30,7 +28,7 @@ func Split(b []byte) (Sections, error) {
 			return Sections{}, err
 		}
 		if s.has(d) {
-			return Sections{}, malformed("a second section %#x", d)
+			return Sections{}, malformed("duplicate section %#x", d)
 		}
 		if err := checkSection(d, r); err != nil {
 			return Sections{}, err
@@ -49,7 +47,7 @@ func Split(b []byte) (Sections, error) {
 	return s, nil
 }
 
-// has reports whether there is a section already that can be there only once.
+// has reports whether a non-repeatable section is already present.
 func (s *Sections) has(descriptor uint64) bool {
 	switch descriptor {
 	case descHeader:
@@ -71,7 +69,7 @@ func (s *Sections) has(descriptor uint64) bool {
 	return false
 }
 
-// join adds a body section to the body, which is copied only when something else came between.
+// join appends a section to the body. It copies only if the sections are not adjacent.
 func (s *Sections) join(b []byte, start, end, bodyEnd int) {
 	if len(s.Body) == 0 || bodyEnd == start {
 		s.Body = b[start-len(s.Body) : end : end]
@@ -98,7 +96,7 @@ func checkSection(descriptor uint64, r *Reader) error {
 	}
 
 	if !ok {
-		return malformed("section %#x with the constructor %#02x", descriptor, v[0])
+		return malformed("section %#x has invalid constructor %#02x", descriptor, v[0])
 	}
 
 	return nil
@@ -129,7 +127,7 @@ func (s *Sections) set(descriptor uint64, b []byte) error {
 
 func (s *Sections) body(kind BodyKind) error {
 	if s.Kind != BodyNone && s.Kind != kind {
-		return malformed("body of %v and %v sections", s.Kind, kind)
+		return malformed("body mixes %v and %v sections", s.Kind, kind)
 	}
 	s.Kind = kind
 	s.BodySections++

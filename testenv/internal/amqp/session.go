@@ -9,8 +9,8 @@ type Session struct {
 	channel uint16
 	closed  bool
 	links   map[uint32]*Link
-	// detachesDue counts the Detach frames that the peer still owes for links that we detached, by
-	// handle.
+	// detachesDue counts, by handle, the Detach frames expected from the peer for links that we
+	// detached.
 	detachesDue map[uint32]int
 
 	// The windows of amqp-core-transport section 2.5.6.
@@ -20,7 +20,7 @@ type Session struct {
 	peerWindow   uint32
 	nextDelivery uint32
 
-	unsettled map[uint32]delivery // by delivery id: what the peer has not decided on
+	unsettled map[uint32]delivery // deliveries awaiting a disposition, by ID
 	waiting   []waitingFrame      // frames that wait for the peer's window
 }
 
@@ -60,8 +60,7 @@ func (s *Session) End(e *Error) {
 	}
 }
 
-// Settle answers the peer's decision on a delivery whose link is unknown. A delivery of a known
-// link is answered by [Link.Settle].
+// Settle responds to a disposition for an unknown delivery. Use [Link.Settle] if the link is known.
 func (s *Session) Settle(id uint32, st State) {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
@@ -161,7 +160,7 @@ func (s *Session) onFlow(f *Flow) error {
 		l.endDrain()
 	}
 
-	c.feed()
+	c.resumeLinks()
 	return nil
 }
 
@@ -212,7 +211,7 @@ func (s *Session) onTransfer(t *Transfer) error {
 	return nil
 }
 
-// A Decision is what the peer decided about a delivery.
+// A Decision is the peer's disposition of one delivery.
 type Decision struct {
 	// Link is the link of the delivery, or nil when no such delivery is known.
 	Link *Link
@@ -220,13 +219,13 @@ type Decision struct {
 	Tag  []byte
 	// State is nil when the peer settled without an outcome.
 	State State
-	// Settled tells that the peer wants no answer; otherwise one [Link.Settle] must follow.
+	// Settled is true if the peer expects no response. Otherwise, call [Link.Settle] once.
 	Settled bool
 }
 
 func (s *Session) onDisposition(d *Disposition) error {
 	if !d.Receiver {
-		return nil // we settle what we receive at once, so that the sender has nothing to add
+		return nil // we settle incoming transfers first, so a sender's disposition adds nothing
 	}
 	if _, ok := d.State.(*Received); ok {
 		return nil // no outcome
@@ -245,9 +244,9 @@ func (s *Session) onDisposition(d *Disposition) error {
 	return nil
 }
 
-// decisions takes the deliveries first to last out of the unsettled ones. Ids are serial numbers
-// and may wrap. An unknown single id is returned without a link; in a range unknown ids are passed
-// over, because the range may be huge.
+// decisions removes and returns the unsettled deliveries from first to last. IDs are serial numbers
+// and may wrap. A single unknown ID is returned with a nil link; unknown IDs in a range are
+// skipped, because the range may be huge.
 func (s *Session) decisions(first, last uint32) []Decision {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
@@ -300,11 +299,11 @@ func (s *Session) onDetach(d *Detach) error {
 	}
 
 	accepted := l.state == linkAttached
-	if !accepted { // the peer gave up before our decision: it still waits for an attach
+	if !accepted { // the peer detached before we responded, but still expects an attach
 		l.replyLocked(nil, nil, 0)
 	}
 
-	l.goneLocked()
+	l.removeLocked()
 	c.sendLocked(s.channel, &Detach{Handle: d.Handle, Closed: true})
 	c.mu.Unlock()
 	if accepted {

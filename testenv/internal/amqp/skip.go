@@ -1,6 +1,6 @@
 package amqp
 
-// Skip checks the next value for being well-formed, and returns its encoding without decoding it.
+// Skip validates the next value and returns its encoding without decoding it.
 func (r *Reader) Skip() ([]byte, error) {
 	start := r.b
 	if err := r.skip(); err != nil {

@@ -16,19 +16,19 @@ type State interface {
 	append(dst []byte) []byte
 }
 
-// Received tells how much of a message has arrived; it is no outcome.
+// Received reports how much of a message has arrived. It is not a terminal outcome.
 type Received struct {
 	SectionNumber uint32
 	SectionOffset uint64
 }
 
-// Accepted is the outcome of a message that was taken.
+// Accepted is the outcome of a successfully processed message.
 type Accepted struct{}
 
 // Rejected is the outcome of a message that is invalid, or of an operation that failed.
 type Rejected struct{ Error *Error }
 
-// Released is the outcome of a message that was not looked at.
+// Released is the outcome of a message that was not processed.
 type Released struct{}
 
 // Modified is the outcome of a message that is abandoned or deferred, perhaps changed.

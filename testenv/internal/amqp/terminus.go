@@ -47,7 +47,7 @@ func (s *Source) append(dst []byte) []byte {
 
 func (s *Source) decode(descriptor uint64, r *Reader) error {
 	if descriptor != descSource {
-		return malformed("described type %#x where a source should be", descriptor)
+		return malformed("expected a source, got described type %#x", descriptor)
 	}
 
 	f := r.composite()
@@ -79,7 +79,7 @@ func (t *Target) append(dst []byte) []byte {
 
 func (t *Target) decode(descriptor uint64, r *Reader) error {
 	if descriptor != descTarget {
-		return malformed("described type %#x where a target should be", descriptor)
+		return malformed("expected a target, got described type %#x", descriptor)
 	}
 	f := r.composite()
 	f.address(&t.Address)
@@ -92,7 +92,7 @@ func (t *Target) decode(descriptor uint64, r *Reader) error {
 	return f.close()
 }
 
-// address reads an address, which the standard leaves open and every client here sends as a string.
+// address reads an address. The standard allows any type, but all supported clients send a string.
 func (f *compositeReader) address(dst *string) { read(f, dst) }
 
 func (w *compositeWriter) policy(p Symbol) {

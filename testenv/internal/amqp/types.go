@@ -10,13 +10,13 @@ import (
 // in milliseconds), [UUID], []byte (binary), string, [Symbol], [List], [Map], [Array] and
 // [Described].
 
-// Symbol is an AMQP symbol, which is a type of its own beside string.
+// Symbol is an AMQP symbol, which is distinct from a string.
 type Symbol string
 
 // Char is an AMQP char, one Unicode code point.
 type Char uint32
 
-// Decimal32 is an IEEE 754 decimal in its encoded form; it is passed on and never computed with.
+// Decimal32 is an IEEE 754 decimal in its encoded form. The emulator only passes it through.
 type Decimal32 [4]byte
 
 // Decimal64 is an IEEE 754 decimal in its encoded form.
@@ -46,11 +46,10 @@ type List []any
 // Pair is one entry of a [Map].
 type Pair struct{ Key, Value any }
 
-// Map is an AMQP map in the order of its encoding, because AMQP maps may be ordered and their keys
-// may have any type.
+// Map is an AMQP map. It is a slice because AMQP maps are ordered and allow keys of any type.
 type Map []Pair
 
-// Get returns the value of the first key that is the string or the symbol name.
+// Get returns the value of the first string or symbol key equal to name.
 func (m Map) Get(name string) (any, bool) {
 	for _, p := range m {
 		if k, ok := keyText(p.Key); ok && k == name {
@@ -102,7 +101,7 @@ func arrayOf[T any](code byte, vs []T) Array {
 	return a
 }
 
-// An Error is an AMQP error, as links, sessions, connections and rejected deliveries carry it.
+// An Error is an AMQP error on a link, session, connection or rejected delivery.
 type Error struct {
 	Condition   string
 	Description string
@@ -122,7 +121,7 @@ func (e *Error) Error() string {
 	return e.Condition + ": " + e.Description
 }
 
-// The error conditions of the standard that this package raises or its users need.
+// Standard AMQP error conditions.
 const (
 	InternalError         = "amqp:internal-error"
 	NotFound              = "amqp:not-found"

@@ -2,10 +2,10 @@ package amqp
 
 import "time"
 
-// keepaliveDefault is how often an empty frame is sent to a peer that names no idle time-out.
+// keepaliveDefault is the heartbeat interval for a peer that specifies no idle timeout.
 const keepaliveDefault = 30 * time.Second
 
-// write sends what is queued until the connection ends, sends the rest, and closes the net.Conn.
+// write sends queued frames until the connection ends, then flushes and closes the net.Conn.
 func (c *Conn) write() {
 	ticker := time.NewTicker(keepaliveDefault)
 	defer ticker.Stop()
@@ -16,10 +16,10 @@ func (c *Conn) write() {
 		var err error
 		select {
 		case <-c.wake:
-			if buf = c.takeOut(buf); len(buf) > 0 {
+			if buf = c.swapBuffer(buf); len(buf) > 0 {
 				idle = false
 				_, err = c.nc.Write(buf)
-				c.feed()
+				c.resumeLinks()
 			}
 		case d := <-c.tick:
 			ticker.Reset(d)
@@ -40,15 +40,15 @@ func (c *Conn) write() {
 	}
 }
 
-// takeOut exchanges the queue for an empty buffer.
-func (c *Conn) takeOut(empty []byte) []byte {
+// swapBuffer returns the queued bytes and replaces them with an empty buffer.
+func (c *Conn) swapBuffer(empty []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mute != Speaking {
 		return empty[:0]
 	}
 	if cap(empty) > 1<<20 {
-		empty = nil // one large burst must not stay for ever
+		empty = nil // do not retain a large buffer after a burst
 	}
 	out := c.out
 	c.out = empty[:0]
@@ -58,7 +58,7 @@ func (c *Conn) takeOut(empty []byte) []byte {
 // flush sends what is left within the grace period and closes the net.Conn, which also ends the
 // reader.
 func (c *Conn) flush(buf []byte) {
-	if buf = c.takeOut(buf); len(buf) > 0 {
+	if buf = c.swapBuffer(buf); len(buf) > 0 {
 		_ = c.nc.SetWriteDeadline(time.Now().Add(closeGrace))
 		_, _ = c.nc.Write(buf) // the connection ends anyway
 	}
@@ -76,7 +76,7 @@ func (c *Conn) keepAlive() error {
 	return err
 }
 
-// checkIdle closes a connection whose peer has been silent for longer than was agreed.
+// checkIdle closes the connection if the peer has exceeded the idle timeout.
 func (c *Conn) checkIdle() {
 	silent := time.Duration(time.Now().UnixNano() - c.lastRead.Load())
 	if silent > c.cfg.IdleTimeout {

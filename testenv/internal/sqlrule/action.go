@@ -1,9 +1,9 @@
 package sqlrule
 
-// An Action is a parsed action: statements that are carried out one after the other.
+// An Action is a parsed rule action: a sequence of statements.
 type Action struct{ statements []statement }
 
-// A statement sets a property to a value, or removes it when there is none.
+// A statement sets or removes a property.
 type statement struct {
 	name  Name
 	value func(Message) any // nil: remove
@@ -12,9 +12,9 @@ type statement struct {
 // Editable is a message that an action changes.
 type Editable interface {
 	Message
-	// Set gives a property a value of one of the types of [Message.Value].
+	// Set sets a property. See [Message.Value] for the value types.
 	Set(n Name, value any)
-	// Remove takes a property away. It may not exist.
+	// Remove deletes a property if it exists.
 	Remove(n Name)
 }
 
@@ -37,7 +37,7 @@ func ParseAction(s string, parameters map[string]any) (Action, error) {
 	}
 
 	if len(a.statements) == 0 {
-		return Action{}, p.fault(p.peek(), "SET or REMOVE is expected, not the end")
+		return Action{}, p.errorf(p.peek(), "expected SET or REMOVE, got end of input")
 	}
 
 	return a, nil
@@ -47,7 +47,7 @@ func (p *parser) statement() (statement, error) {
 	t := p.peek()
 	remove := p.take("remove")
 	if !remove && !p.take("set") {
-		return statement{}, p.fault(t, "SET or REMOVE is expected, not %s", t)
+		return statement{}, p.errorf(t, "expected SET or REMOVE, got %s", t)
 	}
 
 	name, err := p.property()
@@ -62,7 +62,7 @@ func (p *parser) statement() (statement, error) {
 	return statement{name, n.eval}, err
 }
 
-// Apply carries out the action. A property that is set to something unknown is left as it is.
+// Apply executes the action. Setting a property to an unknown value leaves it unchanged.
 func (a Action) Apply(m Editable) {
 	for _, st := range a.statements {
 		if st.value == nil {

@@ -2,7 +2,7 @@ package sqlrule
 
 import "slices"
 
-// comparison reads a comparison, or what one can be made of.
+// comparison parses a comparison or a bare operand.
 func (p *parser) comparison() (node, error) {
 	t := p.peek()
 	if p.take("exists") {
@@ -29,7 +29,7 @@ func (p *parser) comparison() (node, error) {
 	case p.take("like"):
 		n, err = p.like(left)
 	case not:
-		err = p.fault(op, "IN or LIKE is expected, not %s", op)
+		err = p.errorf(op, "expected IN or LIKE, got %s", op)
 	default:
 		return left, nil
 	}
@@ -55,8 +55,8 @@ func (p *parser) exists() (node, error) {
 	}}, err
 }
 
-// isNull reads what follows IS. The property before it was read as a value, and is read again for
-// its name.
+// isNull parses the rest of IS [NOT] NULL. The operand was parsed as a value, so it is parsed again
+// as a property name.
 func (p *parser) isNull(start token) (node, error) {
 	not := p.take("not")
 	if err := p.expect("null"); err != nil {
@@ -67,7 +67,7 @@ func (p *parser) isNull(start token) (node, error) {
 	p.next = slices.IndexFunc(p.tokens, func(t token) bool { return t.at == start.at })
 	name, err := p.property()
 	if err == nil && !p.peek().is("is") {
-		err = p.fault(start, "IS NULL stands behind the name of a property")
+		err = p.errorf(start, "IS NULL must follow a property name")
 	}
 
 	p.next = after
@@ -83,7 +83,7 @@ func (p *parser) compare(left node, op token) (node, error) {
 		return node{}, err
 	}
 	if right.predicate {
-		return node{}, p.fault(op, "behind %s a value is expected, and not a comparison", op)
+		return node{}, p.errorf(op, "expected a value after %s, got a comparison", op)
 	}
 	return node{true, func(m Message) any { return compare(op.text, left.eval(m), right.eval(m)) }}, nil
 }

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// compare compares two values. A whole number and another number are compared as floating point
-// numbers, as C# does.
+// compare compares two values. As in C#, an integer is converted to floating point if the other
+// operand is a float.
 func compare(op string, a, b any) any {
 	var order int
 	var ok bool
@@ -65,7 +65,8 @@ func float(v any) (float64, bool) {
 	return 0, false
 }
 
-// calculate joins two values. Whole numbers stay whole, and plus joins texts.
+// calculate applies an arithmetic operator. Two integers yield an integer, and + concatenates
+// strings.
 func calculate(op string, a, b any) any {
 	x, isInt := a.(int64)
 	y, areInts := b.(int64)
@@ -73,21 +74,21 @@ func calculate(op string, a, b any) any {
 	g, ok2 := float(b)
 	switch {
 	case isInt && areInts:
-		return wholeNumbers(op, x, y)
+		return integers(op, x, y)
 	case ok1 && ok2:
 		return floats(op, f, g)
 	}
 
-	s, isText := a.(string)
-	t, areTexts := b.(string)
-	if op == "+" && isText && areTexts {
+	s, isString := a.(string)
+	t, areStrings := b.(string)
+	if op == "+" && isString && areStrings {
 		return s + t
 	}
 
 	return unknown{}
 }
 
-func wholeNumbers(op string, x, y int64) any {
+func integers(op string, x, y int64) any {
 	switch op {
 	case "+":
 		return x + y

@@ -5,11 +5,11 @@ import "fmt"
 // A Filter is a parsed filter.
 type Filter struct{ root node }
 
-// maxLength bounds an expression, as the service does.
+// maxLength is Azure's limit on expression length.
 const maxLength = 1024
 
-// ParseFilter parses a filter; parameters have the values of the names that begin with @. The error
-// says where in the text the fault is, counted from 1, or what is not supported.
+// ParseFilter parses a filter. parameters holds the values of its @parameters. Errors give the
+// 1-based position of the invalid or unsupported construct.
 func ParseFilter(s string, parameters map[string]any) (Filter, error) {
 	p, err := parse(s, parameters)
 	if err != nil {
@@ -20,7 +20,7 @@ func ParseFilter(s string, parameters map[string]any) (Filter, error) {
 		return Filter{}, err
 	}
 	if t := p.peek(); t.kind != end {
-		return Filter{}, p.fault(t, "%s is not expected here", t)
+		return Filter{}, p.errorf(t, "unexpected %s", t)
 	}
 	return Filter{n}, nil
 }
@@ -46,10 +46,10 @@ type node struct {
 	eval      func(Message) any
 }
 
-// unknown is the value of what has none.
+// unknown is SQL's UNKNOWN: the value of a missing property or an invalid operation.
 type unknown struct{}
 
-// A parser reads tokens one by one, by recursive descent: OR binds weakest, then AND, NOT,
+// A parser is a recursive descent parser. Precedence, from lowest to highest, is OR, AND, NOT,
 // comparisons, sums and products.
 type parser struct {
 	tokens     []token
@@ -60,7 +60,7 @@ type parser struct {
 
 func (p *parser) peek() token { return p.tokens[p.next] }
 
-// take passes over the next token when it is s.
+// take consumes the next token if it is s.
 func (p *parser) take(s string) bool {
 	if p.peek().is(s) {
 		p.next++
@@ -71,17 +71,16 @@ func (p *parser) take(s string) bool {
 
 func (p *parser) expect(s string) error {
 	if !p.take(s) {
-		return p.fault(p.peek(), "%q is expected, not %s", s, p.peek())
+		return p.errorf(p.peek(), "expected %q, got %s", s, p.peek())
 	}
 	return nil
 }
 
-// predicate reads a predicate.
 func (p *parser) predicate() (node, error) {
 	t := p.peek()
 	n, err := p.or()
 	if err == nil && !n.predicate {
-		err = p.fault(t, "a comparison is expected, and this is a value")
+		err = p.errorf(t, "expected a comparison, got a value")
 	}
 	return n, err
 }
@@ -90,7 +89,7 @@ func (p *parser) or() (node, error) { return p.chain("or", p.and, disjunction) }
 
 func (p *parser) and() (node, error) { return p.chain("and", p.not, conjunction) }
 
-// chain reads predicates that an operator joins.
+// chain parses predicates joined by operator.
 func (p *parser) chain(operator string, operand func() (node, error), join func(a, b any) any) (node, error) {
 	left, err := operand()
 	for err == nil && p.peek().is(operator) {
@@ -101,7 +100,7 @@ func (p *parser) chain(operator string, operand func() (node, error), join func(
 			break
 		}
 		if !left.predicate || !right.predicate {
-			return node{}, p.fault(t, "%s joins comparisons, and there is a value", t)
+			return node{}, p.errorf(t, "operands of %s must be comparisons", t)
 		}
 		a, b := left.eval, right.eval
 		left = node{true, func(m Message) any { return join(a(m), b(m)) }}
@@ -139,18 +138,18 @@ func (p *parser) not() (node, error) {
 		return node{}, err
 	}
 	if !n.predicate {
-		return node{}, p.fault(t, "NOT stands before a comparison, and this is a value")
+		return node{}, p.errorf(t, "the operand of NOT must be a comparison")
 	}
 	return node{true, func(m Message) any { return negation(n.eval(m)) }}, nil
 }
 
-// maxDepth bounds what is nested in one expression.
+// maxDepth limits expression nesting.
 const maxDepth = 64
 
-// nested reads a part that may contain itself.
+// nested runs a recursive production under the depth limit.
 func (p *parser) nested(f func() (node, error)) (node, error) {
 	if p.depth++; p.depth > maxDepth {
-		return node{}, p.fault(p.peek(), "more than %d parts are nested", maxDepth)
+		return node{}, p.errorf(p.peek(), "nested more than %d levels", maxDepth)
 	}
 	defer func() { p.depth-- }()
 	return f()

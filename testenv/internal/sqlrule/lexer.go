@@ -12,18 +12,18 @@ type kind int
 const (
 	end    kind = iota
 	word        // a name or a keyword
-	quoted      // a name in brackets or double quotes, which is no keyword
-	text        // a text in single quotes
+	quoted      // a name in brackets or double quotes; never a keyword
+	text        // a single-quoted string
 	number
 	parameter // with its @
 	symbol
 )
 
-// A token is one word of an expression. Its text is without quotes.
+// A token is a lexical token. Its text excludes any quotes.
 type token struct {
 	kind kind
 	text string
-	at   int // where it begins, in bytes from 0
+	at   int // byte offset
 }
 
 func (t token) is(s string) bool {
@@ -32,7 +32,7 @@ func (t token) is(s string) bool {
 
 func (t token) String() string {
 	if t.kind == end {
-		return "the end"
+		return "end of input"
 	}
 	return fmt.Sprintf("%q", t.text)
 }
@@ -54,7 +54,7 @@ func tokens(s string) ([]token, error) {
 	}
 }
 
-// next reads the token that begins at a place, and returns how many bytes it has.
+// next returns the token at offset at and its length in bytes.
 func next(s string, at int) (token, int, error) {
 	rest := s[at:]
 	if rest == "" {
@@ -86,10 +86,10 @@ func next(s string, at int) (token, int, error) {
 		}
 	}
 
-	return token{}, 0, fmt.Errorf("at %d: the character %q is not expected", at+1, r)
+	return token{}, 0, fmt.Errorf("at %d: unexpected character %q", at+1, r)
 }
 
-// delimited reads what ends with a character that is doubled where it does not end it.
+// delimited scans up to the closing delimiter last, which is escaped by doubling.
 func delimited(s string, at int, k kind, last byte) (token, int, error) {
 	var b strings.Builder
 	for i := 1; i < len(s); i++ {
@@ -105,7 +105,7 @@ func delimited(s string, at int, k kind, last byte) (token, int, error) {
 		return token{k, b.String(), at}, i + 1, nil
 	}
 
-	return token{}, 0, fmt.Errorf("at %d: %c is missing", at+1, last)
+	return token{}, 0, fmt.Errorf("at %d: missing closing %c", at+1, last)
 }
 
 func inName(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) }
@@ -117,7 +117,8 @@ func span(s string, f func(rune) bool) int {
 	return len(s)
 }
 
-// numberLength is the length of the number with which s begins: digits, a fraction, an exponent.
+// numberLength returns the length of the number at the start of s, including any fraction and
+// exponent.
 func numberLength(s string) int {
 	digit := func(r rune) bool { return '0' <= r && r <= '9' }
 	n := span(s, digit)

@@ -1,13 +1,13 @@
 package sqlrule
 
-// wildcard stands for any text, and for any one character, where a character of a pattern could be.
+// Sentinel runes for the wildcards % and _.
 const (
 	anyText rune = -1 - iota
 	anyOne
 )
 
-// wildcards reads a pattern of LIKE. Behind the escape character, which may be missing, every
-// character is itself.
+// wildcards compiles a LIKE pattern. A character that follows the optional escape character is
+// literal.
 func wildcards(pattern, escape string) []rune {
 	special := map[rune]rune{'%': anyText, '_': anyOne}
 	var out []rune
@@ -29,8 +29,8 @@ func wildcards(pattern, escape string) []rune {
 	return out
 }
 
-// matches reports whether the whole text is one that a pattern describes. Only the last anyText is
-// ever tried again, so that it takes at most the product of the lengths.
+// matches reports whether pattern matches all of s. It backtracks only to the last anyText, so it
+// runs in O(len(s) * len(pattern)).
 func matches(s, pattern []rune) bool {
 	i, j, star, from := 0, 0, -1, 0
 	for i < len(s) {

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// systemProperties are the names that follow sys. in an expression. Label and Subject are one.
+// systemProperties are the supported sys.* names. Label and Subject are synonyms.
 var systemProperties = []string{
 	"ContentType", "CorrelationId", "Label", "MessageId", "ReplyTo", "ReplyToSessionId", "SessionId", "Subject", "To",
 }
 
 // A Name is the name of a property.
 type Name struct {
-	// System tells that it is one of those listed in property.go, as they are spelt there.
+	// System is true for a sys.* property. Text then has its canonical spelling.
 	System bool
 	Text   string
 }
@@ -25,11 +25,10 @@ func (n Name) String() string {
 	return n.Text
 }
 
-// Message is what an expression is evaluated on.
+// Message supplies property values to an expression.
 type Message interface {
-	// Value returns the value of a property: nil, bool, int64, float64, string, or another type
-	// that nothing can be done with. Without the property it reports false. The name of a user
-	// property does not depend on case.
+	// Value returns a property's value and whether it exists. Expressions can operate on nil, bool,
+	// int64, float64 and string. User property names are case-insensitive.
 	Value(n Name) (any, bool)
 }
 
@@ -52,12 +51,12 @@ func (p *parser) property() (Name, error) {
 	case strings.EqualFold(scope.text, "user"):
 		return Name{Text: second}, nil
 	case !strings.EqualFold(scope.text, "sys"):
-		return Name{}, p.fault(scope, "the scope %s is neither sys nor user", scope)
+		return Name{}, p.errorf(scope, "the scope %s is neither sys nor user", scope)
 	}
 
 	i := slices.IndexFunc(systemProperties, func(s string) bool { return strings.EqualFold(s, second) })
 	if i < 0 {
-		return Name{}, p.fault(scope, "the system property %q is not supported; supported are %s",
+		return Name{}, p.errorf(scope, "the system property %q is not supported; use one of %s",
 			second, strings.Join(systemProperties, ", "))
 	}
 
@@ -85,12 +84,12 @@ func (p *parser) name() (string, error) {
 	t := p.peek()
 	reserved := t.kind == word && slices.Contains(keywords, strings.ToLower(t.text))
 	if t.kind != quoted && t.kind != word || reserved {
-		return "", p.fault(t, "the name of a property is expected, not %s", t)
+		return "", p.errorf(t, "expected a property name, got %s", t)
 	}
 	p.next++
 	return t.text, nil
 }
 
-func (p *parser) fault(t token, format string, args ...any) error {
+func (p *parser) errorf(t token, format string, args ...any) error {
 	return fmt.Errorf("at %d: %s", t.at+1, fmt.Sprintf(format, args...))
 }

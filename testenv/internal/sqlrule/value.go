@@ -7,12 +7,12 @@ import (
 	"strconv"
 )
 
-// value reads something that is no comparison.
+// value parses an expression that is not a comparison.
 func (p *parser) value() (node, error) {
 	t := p.peek()
 	n, err := p.sum()
 	if err == nil && n.predicate {
-		err = p.fault(t, "a value is expected, and not a comparison")
+		err = p.errorf(t, "expected a value, got a comparison")
 	}
 	return n, err
 }
@@ -21,7 +21,7 @@ func (p *parser) sum() (node, error) { return p.arithmetic([]string{"+", "-"}, p
 
 func (p *parser) product() (node, error) { return p.arithmetic([]string{"*", "/", "%"}, p.sign) }
 
-// arithmetic reads values that operators of one rank join, from left to right.
+// arithmetic parses left-associative operators of equal precedence.
 func (p *parser) arithmetic(operators []string, operand func() (node, error)) (node, error) {
 	left, err := operand()
 	for err == nil && p.peek().kind == symbol && slices.Contains(operators, p.peek().text) {
@@ -32,7 +32,7 @@ func (p *parser) arithmetic(operators []string, operand func() (node, error)) (n
 			break
 		}
 		if left.predicate || right.predicate {
-			return node{}, p.fault(op, "%s joins values, and there is a comparison", op)
+			return node{}, p.errorf(op, "operands of %s must be values", op)
 		}
 		a, b := left.eval, right.eval
 		left = node{eval: func(m Message) any { return calculate(op.text, a(m), b(m)) }}
@@ -48,7 +48,7 @@ func (p *parser) sign() (node, error) {
 	}
 	n, err := p.nested(p.sign)
 	if err == nil && n.predicate {
-		err = p.fault(t, "%s stands before a value", t)
+		err = p.errorf(t, "the operand of %s must be a value", t)
 	}
 	if err != nil || t.text == "+" {
 		return n, err
@@ -68,13 +68,13 @@ func (p *parser) primary() (node, error) {
 	case t.kind == number:
 		v, err := parseNumber(t.text)
 		if err != nil {
-			return node{}, p.fault(t, "the number %s is too large", t.text)
+			return node{}, p.errorf(t, "the number %s is too large", t.text)
 		}
 		return constant(v)
 	case t.kind == parameter:
 		v, ok := p.parameters[t.text]
 		if !ok {
-			return node{}, p.fault(t, "the parameter %s has no value", t.text)
+			return node{}, p.errorf(t, "the parameter %s has no value", t.text)
 		}
 		return constant(v)
 	case t.is("true"), t.is("false"):
@@ -129,10 +129,10 @@ func (p *parser) function(t token) (node, error) {
 		}}, p.expect(")")
 	}
 
-	return node{}, p.fault(t, "the function %s is not supported; supported are newid and property, or p", t)
+	return node{}, p.errorf(t, "the function %s is not supported; use newid, property or p", t)
 }
 
-// newID returns a random uuid of version 4 as text.
+// newID returns a random version 4 UUID string.
 func newID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // it never fails

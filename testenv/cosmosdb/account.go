@@ -14,12 +14,12 @@ import (
 // DefaultKey is the public account key of Microsoft's emulators.
 const DefaultKey = "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
 
-// Options configure an account. The zero value is an account with session consistency, one region
-// and [DefaultKey].
+// Options configures an [Account]. The zero value selects session consistency, one region and
+// [DefaultKey].
 type Options struct {
-	// Name is the id of the account. Defaults to "embedded".
+	// Name is the account ID. Defaults to "embedded".
 	Name string
-	// Key is the base64 account key that signatures are checked with. Defaults to DefaultKey.
+	// Key is the base64 account key used to verify signatures. Defaults to DefaultKey.
 	Key string
 	// Consistency is the default consistency level of the account: Strong, BoundedStaleness,
 	// Session, ConsistentPrefix or Eventual. Defaults to Session.
@@ -27,26 +27,25 @@ type Options struct {
 	// Regions are the regions in order of preference; the first is the write region. Defaults to
 	// "South Central US".
 	Regions []string
-	// AdvertisedHost is the host:port that the account gives for its regions, except through
-	// the compute gateway. Defaults to the host of the request.
+	// AdvertisedHost is the host:port reported in regional endpoints, except through the compute
+	// gateway. Defaults to the request's host.
 	AdvertisedHost string
-	// AcceptTokens lets requests in that carry a Microsoft Entra ID token, whatever the token says.
-	// As in the service, a token gives no right to create or change databases, containers and
-	// throughput.
+	// AcceptTokens accepts any Microsoft Entra ID token without validating it. As in Azure, a token
+	// cannot create or change databases, containers or throughput.
 	AcceptTokens bool
-	// ExpiredBlocksCreate makes a document that has expired block the creation of its successor
-	// with a 409, as long as nobody has purged it; reads do not see it. See [Account.Purge].
+	// ExpiredBlocksCreate makes a create fail with 409 while an expired document with the same ID
+	// has not been purged. Reads do not see that document. See [Account.Purge].
 	ExpiredBlocksCreate bool
-	// Faults plans what goes wrong. Defaults to nothing.
+	// Faults is an optional fault injection plan.
 	Faults *fault.Plan
-	// OnRefusal is called with everything that the account refuses because it does not implement
-	// it. It must return soon, and must not call the account. Defaults to nothing.
-	OnRefusal func(what string)
-	// History records what happens. Defaults to nowhere.
+	// OnRefusal, if set, is called whenever a client uses an unsupported feature. It must not block
+	// or call the account's methods.
+	OnRefusal func(feature string)
+	// History, if set, records every operation.
 	History *history.Log
 }
 
-// Account is an embedded Cosmos DB account. Make one with [New].
+// Account is an emulated Cosmos DB account. Create one with [New].
 type Account struct {
 	opts   Options
 	key    []byte
@@ -55,7 +54,7 @@ type Account struct {
 	inflight sync.WaitGroup // requests of the in-process transport
 
 	mu                sync.Mutex // guards everything below, and the contents of the databases
-	shut              bool
+	isClosed          bool
 	databases         []*database
 	regions           []string
 	multiWrite        bool
@@ -63,17 +62,17 @@ type Account struct {
 	role              []string // nil allows every data action
 	partitionFailover bool
 	lag               Lag
-	frozenAt          int64 // the commit that a frozen replica has seen last
+	frozenAt          int64 // last commit visible to a frozen replica
 	commits           int64 // counts committed transactions of all containers
 	etags             int64 // counts versions of all resources
 	rids              int64 // counts databases and containers
 	refusals          []string
-	anyActivity       int64 // counts activity ids that the account had to make up
+	activityIDs       int64 // counts generated activity IDs
 }
 
 type denial struct{ status, substatus int }
 
-// New returns an empty account. It fails when the options make no sense.
+// New returns an empty account, or an error if the options are invalid.
 func New(opts Options) (*Account, error) {
 	opts.Name = cmp.Or(opts.Name, "embedded")
 	opts.Key = cmp.Or(opts.Key, DefaultKey)
@@ -99,27 +98,29 @@ func (a *Account) Key() string { return a.opts.Key }
 // History returns the log that the account writes, or nil.
 func (a *Account) History() *history.Log { return a.opts.History }
 
-// Faults returns the plan that the account follows, or nil.
+// Faults returns the account's fault plan, or nil.
 func (a *Account) Faults() *fault.Plan { return a.opts.Faults }
 
-// closedError is what the in-process transport returns for a closed account.
+// closedError is returned by the in-process transport after Close.
 type closedError struct{}
 
 func (closedError) Error() string { return "cosmosdb: the account is closed" }
 
-// NonRetriable tells the Azure SDK not to try again. azcosmos refreshes its view of the account in
-// the background every five minutes; a bubble that ends meanwhile would be left with a retry that
-// no clock wakes.
+// NonRetriable stops the Azure SDK from retrying. azcosmos refreshes account metadata in the
+// background every five minutes, and a retry that is pending when a synctest bubble ends never
+// wakes.
 func (closedError) NonRetriable() {}
 
-// Close ends delays and silences at once, without the effects that were still to come, and waits
-// for the requests of the in-process transport. The documents can still be inspected afterwards.
-// Close always returns nil. Bubbles must close their account before they end, and let a client that
-// is between two tries finish first.
+// Close aborts delayed and silenced requests, discarding effects not yet applied, and waits for
+// in-process requests to return. Documents can still be inspected afterwards. It always returns
+// nil.
+//
+// In a synctest bubble, let pending client retries finish and close the account before the bubble
+// ends.
 func (a *Account) Close() error {
 	a.mu.Lock()
-	if !a.shut {
-		a.shut = true
+	if !a.isClosed {
+		a.isClosed = true
 		close(a.closed)
 	}
 	a.mu.Unlock()
@@ -127,8 +128,8 @@ func (a *Account) Close() error {
 	return nil
 }
 
-// SetMultiWrite switches writes in several regions on or off. The account only announces it; it
-// does not imitate the conflicts that follow.
+// SetMultiWrite sets whether the account reports multi-region writes. Write conflicts are not
+// emulated.
 func (a *Account) SetMultiWrite(on bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -150,23 +151,23 @@ func (a *Account) SetPartitionFailover(on bool) {
 	a.partitionFailover = on
 }
 
-// DenyData refuses every access to documents from now on, as for an identity without a data plane
-// role: status 403 with the substatus. Reading the account and the containers stays allowed.
+// DenyData rejects all document access with 403 and the given substatus, as for an identity without
+// a data plane role. Account and container metadata stay readable.
 func (a *Account) DenyData(substatus int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.denied = &denial{status: 403, substatus: substatus}
 }
 
-// AllowData ends what [Account.DenyData] began.
+// AllowData undoes [Account.DenyData].
 func (a *Account) AllowData() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.denied = nil
 }
 
-// Refusals returns what clients asked for that the account does not implement, in order. A test
-// that expects none should check it at its end.
+// Refusals returns the unimplemented features that clients have used, in order. Check it at the end
+// of a test that expects none.
 func (a *Account) Refusals() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -5,11 +5,10 @@ import (
 	"strings"
 )
 
-// nameResources replaces the parts of a path that are _rids by the names of their resources.
-// Clients address a resource so when a program hands them a resource instead of its id: its _self
-// is such a path. They sign the last _rid alone, in lower case. A path without _rids, or with
-// unknown ones, stays as it is.
-func (a *Account) nameResources(q *request) {
+// resolveRIDs replaces the _rids in a path with resource names. SDKs use such paths when given a
+// resource's _self link, and sign only the last _rid, in lower case. A path with no known _rids is
+// unchanged.
+func (a *Account) resolveRIDs(q *request) {
 	if q.resource < databaseResource || q.resource > rangeFeed {
 		return
 	}
@@ -32,7 +31,7 @@ func (a *Account) nameResources(q *request) {
 	}
 }
 
-// namesOf returns the path with names, and the last _rid in it; nil when a _rid is not known.
+// namesOf returns the name-based path and its last _rid, or nil if a _rid is unknown.
 func (a *Account) namesOf(q *request) (names []string, last string) {
 	for _, d := range a.databases {
 		if d.rid != q.database() {
@@ -59,7 +58,7 @@ func (a *Account) namesOf(q *request) (names []string, last string) {
 	return nil, ""
 }
 
-// idOf returns the id of the document with a _rid; without one, an id that no document has.
+// idOf returns the ID of the document with the given _rid, or rid itself if there is none.
 func (c *container) idOf(rid string) string {
 	for id, v := range c.documents {
 		if !v.deleted && resourceID(c.database.number, c.number, v.seq) == rid {
@@ -69,9 +68,8 @@ func (c *container) idOf(rid string) string {
 	return rid
 }
 
-// locate adds where the resource is, and how far its container has come. Clients keep session
-// tokens by these headers.
-func locate(q *request, r reply, c *container) reply {
+// withContentPath adds the content path and LSN headers, which SDKs use to track session tokens.
+func withContentPath(q *request, r reply, c *container) reply {
 	rid, name := c.rid, "dbs/"+c.database.id+"/colls/"+c.id
 	if q.resource == containerResource {
 		rid, name = c.database.rid, "dbs/"+c.database.id

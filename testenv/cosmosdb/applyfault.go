@@ -12,12 +12,12 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// applyFault carries out what the fault plan has for this moment. It returns nil when the request
-// goes on.
+// applyFault injects the fault planned for this phase. It returns nil if the request should
+// continue.
 func (a *Account) applyFault(ctx context.Context, q *request, phase fault.Phase, activity string, r reply) *outcome {
 	act := a.opts.Faults.At(fault.Point{Op: q.op, Key: q.key, Phase: phase})
 	if !a.wait(act.Delay) {
-		return &outcome{ending: ended}
+		return &outcome{ending: aborted}
 	}
 	if act.Do != nil {
 		act.Do()
@@ -28,22 +28,22 @@ func (a *Account) applyFault(ctx context.Context, q *request, phase fault.Phase,
 	case fault.None:
 		return nil
 	case fault.Refuse, fault.Garble:
-		o.reply = a.falseReply(q, act, phase, r)
+		o.reply = a.injectedReply(q, act, phase, r)
 	case fault.Lag:
-		if phase == fault.Before && q.lags() {
+		if phase == fault.Before && q.canLag() {
 			q.lagged = true
 			return nil
 		}
-		o.reply = a.refuseFault(q, "a lagging replica at this point")
+		o.reply = a.unsupportedFault(q, "fault.Lag in this operation or phase")
 	case fault.Drop:
-		o.ending, o.condition = cut, act.Condition
+		o.ending, o.condition = dropped, act.Condition
 		if phase == fault.After && o.condition == ConnectionRefused {
 			o.condition = "" // the request did arrive
 		}
 	case fault.Silence:
 		o.ending = silent
 	default:
-		o.reply = a.refuseFault(q, fmt.Sprintf("the fault kind %d", act.Kind))
+		o.reply = a.unsupportedFault(q, fmt.Sprintf("the fault kind %d", act.Kind))
 	}
 
 	a.recordFault(q, phase, act.Kind, o)
@@ -54,12 +54,12 @@ func (a *Account) applyFault(ctx context.Context, q *request, phase fault.Phase,
 	return &o
 }
 
-// lags reports whether a lagging replica could serve the request.
-func (q *request) lags() bool {
+// canLag reports whether a lagging replica could serve the request.
+func (q *request) canLag() bool {
 	return q.op == history.ReadDocument || q.op == history.QueryDocuments
 }
 
-// wait lets d pass, and reports false when the account is closed before that.
+// wait sleeps for d. It returns false if the account is closed first.
 func (a *Account) wait(d time.Duration) bool {
 	if d <= 0 {
 		return true
@@ -81,23 +81,24 @@ func (a *Account) silence(ctx context.Context) {
 	}
 }
 
-// falseReply makes the reply of a Refuse or a Garble. A Refuse needs a status that HTTP knows.
-func (a *Account) falseReply(q *request, act fault.Action, phase fault.Phase, real reply) reply {
+// injectedReply builds the response for a Refuse or Garble action. Refuse requires a valid HTTP
+// status.
+func (a *Account) injectedReply(q *request, act fault.Action, phase fault.Phase, actual reply) reply {
 	switch {
 	case act.Status != 0 && (act.Status < 200 || act.Status > 599), act.Status == 0 && act.Kind == fault.Refuse:
-		return a.refuseFault(q, fmt.Sprintf("a fault with the status %d", act.Status))
+		return a.unsupportedFault(q, fmt.Sprintf("a fault with the status %d", act.Status))
 	case act.Kind == fault.Refuse:
-		return refusedBy(act, real)
+		return injectedError(act, actual)
 	default:
-		return garbled(act, phase, real)
+		return garbled(act, phase, actual)
 	}
 }
 
-// refusedBy makes the reply of a Refuse. The session token of the real reply, where there is one,
-// stays.
-func refusedBy(act fault.Action, real reply) reply {
-	r := refuse(act.Status, act.Substatus, "refused by the fault plan")
-	r.session, r.charge = real.session, 0
+// injectedError builds the response for a Refuse action, keeping the actual response's session
+// token.
+func injectedError(act fault.Action, actual reply) reply {
+	r := errorReply(act.Status, act.Substatus, "refused by the fault plan")
+	r.session, r.charge = actual.session, 0
 	if act.Body != "" {
 		r.body = []byte(act.Body)
 		if strings.HasPrefix(act.Body, "<") {
@@ -110,9 +111,9 @@ func refusedBy(act fault.Action, real reply) reply {
 	return r
 }
 
-// garbled makes a reply that is not what the client expects.
-func garbled(act fault.Action, phase fault.Phase, real reply) reply {
-	r := real
+// garbled builds a malformed response.
+func garbled(act fault.Action, phase fault.Phase, actual reply) reply {
+	r := actual
 	r.message = "garbled by the fault plan"
 	if act.Status != 0 {
 		r.status = act.Status
@@ -130,17 +131,17 @@ func garbled(act fault.Action, phase fault.Phase, real reply) reply {
 	return r
 }
 
-func (a *Account) refuseFault(q *request, what string) reply {
+func (a *Account) unsupportedFault(q *request, what string) reply {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.refuseLocked(q, what)
+	return a.unsupportedLocked(q, what)
 }
 
 var faultNames = map[fault.Kind]string{
 	fault.Drop: "drop", fault.Silence: "silence", fault.Refuse: "refuse", fault.Garble: "garble",
 }
 
-// recordFault tells the history about a fault that took the place of the reply.
+// recordFault records a fault that replaced the response.
 func (a *Account) recordFault(q *request, phase fault.Phase, kind fault.Kind, o outcome) {
 	note := faultNames[kind]
 	if note == "" {

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// dateSkew is how far the date of a signature may be from the clock of the service.
+// dateSkew is the maximum clock skew allowed in a signed request.
 const dateSkew = 15 * time.Minute
 
-// authenticate checks who sent a request, and returns the refusal or nil. It knows account keys
-// (type=master) and, by option, Microsoft Entra ID tokens (type=aad); resource tokens are not
-// known.
+// authenticate returns an error response if the request's credentials are invalid. It supports
+// account keys (type=master) and optionally Microsoft Entra ID tokens (type=aad), but not resource
+// tokens.
 func (a *Account) authenticate(q *request, now time.Time) *reply {
 	if !q.compute {
-		if r := gatewayVerdict(q); r != nil {
+		if r := checkGatewayID(q); r != nil {
 			return r
 		}
 	}
@@ -29,7 +29,7 @@ func (a *Account) authenticate(q *request, now time.Time) *reply {
 		return unauthorized("the request has no Authorization header; sign it with the account key")
 	case strings.HasPrefix(header, "type=aad&"):
 		if !a.opts.AcceptTokens || !strings.Contains(header, "&sig=") || strings.HasSuffix(header, "&sig=") {
-			return unauthorized("this account takes no Microsoft Entra ID tokens; use the account key")
+			return unauthorized("this account does not accept Microsoft Entra ID tokens; use the account key")
 		}
 		q.byToken = true
 		return nil
@@ -44,16 +44,16 @@ func (a *Account) checkSignature(q *request, header string, now time.Time) *repl
 		return unauthorized("the Authorization header is not URL-encoded")
 	}
 
-	// The signature is base64 and may hold '+', which a query parser would turn into a blank.
+	// The base64 signature may contain '+', which a query parser would turn into a space.
 	sig, ok := strings.CutPrefix(plain, "type=master&ver=1.0&sig=")
 	if !ok {
-		return unauthorized("the Authorization header is neither a signature by the account key nor a token")
+		return unauthorized("the Authorization header is neither an account key signature nor a token")
 	}
 
 	got, err := base64.StdEncoding.DecodeString(sig)
 	date := q.header.Get("x-ms-date")
-	if err != nil || !a.signedBy(q, date, got) {
-		return unauthorized("the signature does not fit the request and the account key")
+	if err != nil || !a.validSignature(q, date, got) {
+		return unauthorized("the signature does not match the request and the account key")
 	}
 
 	at, err := http.ParseTime(date)
@@ -61,7 +61,7 @@ func (a *Account) checkSignature(q *request, header string, now time.Time) *repl
 		return unauthorized("x-ms-date is not an HTTP date")
 	}
 	if d := now.Sub(at); d > dateSkew || d < -dateSkew {
-		r := refuse(
+		r := errorReply(
 			http.StatusForbidden,
 			0,
 			"the authorization is not valid at the current time: x-ms-date is more than 15 minutes away from "+now.UTC().
@@ -73,13 +73,15 @@ func (a *Account) checkSignature(q *request, header string, now time.Time) *repl
 	return nil
 }
 
-// signedBy reports whether a signature is one that the request may have.
-func (a *Account) signedBy(q *request, date string, signature []byte) bool {
+// validSignature reports whether signature is valid for the request.
+func (a *Account) validSignature(q *request, date string, signature []byte) bool {
 	kind, link := signedLink(q.path)
 	if q.rid != "" {
 		link = q.rid
 	}
-	if q.resource == partitionDelete { // Python names the partition key as the resource, JavaScript the container
+	if q.resource == partitionDelete {
+		// The Python SDK signs the partition key as the resource; the JavaScript SDK signs the
+		// container.
 		link = strings.TrimSuffix(link, "/operations/partitionkeydelete")
 		return hmac.Equal(signature, a.sign(q, "partitionkey", link, date)) ||
 			hmac.Equal(signature, a.sign(q, "colls", link, date))
@@ -94,12 +96,11 @@ func (a *Account) sign(q *request, kind, link, date string) []byte {
 	return m.Sum(nil)
 }
 
-// signedLink returns the resource type and the resource link that a signature covers. For a
-// resource the link is the whole path, for a feed it is the owner of the feed; an offer is signed
-// by its id alone, in lower case.
+// signedLink returns the resource type and link that a signature covers. The link is the full path
+// for a resource, the parent's path for a feed, and the lower-case ID for an offer.
 func signedLink(escapedPath string) (kind, link string) {
-	// The ids ".", ".." and "" shorten the path, so that what the client signed no longer fits:
-	// 401, as in the service.
+	// The IDs ".", ".." and "" shorten the path, so the signature no longer matches. Azure also
+	// returns 401.
 	path := strings.Trim(escapedPath, "/")
 	parts := strings.Split(path, "/")
 	if parts[0] == "offers" {
@@ -125,6 +126,6 @@ func signedLink(escapedPath string) (kind, link string) {
 }
 
 func unauthorized(message string) *reply {
-	r := refuse(http.StatusUnauthorized, 0, message)
+	r := errorReply(http.StatusUnauthorized, 0, message)
 	return &r
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 )
 
-func TestAWrongKeyIsRefused(t *testing.T) {
-	b := newBench(t, setup{})
+func TestAuth_RejectsWrongKey(t *testing.T) {
+	b := newFixture(t, setup{})
 	cred, err := azcosmos.NewKeyCredential(base64.StdEncoding.EncodeToString([]byte("another key")))
 	require.NoError(t, err)
 	client, err := azcosmos.NewClientWithKey("http://wrong-key.test/", cred, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: b.account.Transport()}})
@@ -43,31 +43,31 @@ func (e editHeader) Do(r *policy.Request) (*http.Response, error) {
 	return r.Next()
 }
 
-func TestTamperedRequestsAreRefused(t *testing.T) {
+func TestAuth_RejectsTamperedRequests(t *testing.T) {
 	for name, edit := range map[string]editHeader{
-		"no authorization":      {"Authorization", ""},
-		"another authorization": {"Authorization", "type%3Dmaster%26ver%3D1.0%26sig%3DAAAA"},
-		"no known kind":         {"Authorization", "Bearer x"},
-		"not encoded":           {"Authorization", "%zz"},
-		"a token, not accepted": {"Authorization", "type=aad&ver=1.0&sig=a.b.c"},
-		"another date":          {"x-ms-date", "Mon, 02 Jan 2006 15:04:05 GMT"},
+		"no authorization": {"Authorization", ""},
+		"wrong signature":  {"Authorization", "type%3Dmaster%26ver%3D1.0%26sig%3DAAAA"},
+		"unknown scheme":   {"Authorization", "Bearer x"},
+		"not encoded":      {"Authorization", "%zz"},
+		"tokens disabled":  {"Authorization", "type=aad&ver=1.0&sig=a.b.c"},
+		"changed date":     {"x-ms-date", "Mon, 02 Jan 2006 15:04:05 GMT"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			options := once()
+			options := noRetries()
 			options.PerRetryPolicies = []policy.Policy{edit}
-			b := newBench(t, setup{client: options})
+			b := newFixture(t, setup{client: options})
 			requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusUnauthorized, 0)
 			require.Zero(t, b.account.Count("shop", "orders"))
 		})
 	}
 }
 
-func TestASignatureIsGoodForFifteenMinutes(t *testing.T) {
+func TestAuth_SignatureExpiresAfter15Minutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		late := &delay{}
-		options := once()
+		options := noRetries()
 		options.PerRetryPolicies = []policy.Policy{late}
-		b := newBench(t, setup{client: options})
+		b := newFixture(t, setup{client: options})
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
 		late.by = 15 * time.Minute
 		require.NoError(t, b.tryCreate(t.Context(), "a"))
@@ -76,7 +76,7 @@ func TestASignatureIsGoodForFifteenMinutes(t *testing.T) {
 	})
 }
 
-// delay holds a signed request back.
+// delay delays a request after it is signed.
 type delay struct{ by time.Duration }
 
 func (d *delay) Do(r *policy.Request) (*http.Response, error) {
@@ -90,8 +90,8 @@ func (anyToken) GetToken(context.Context, policy.TokenRequestOptions) (azcore.Ac
 	return azcore.AccessToken{Token: "a.b.c", ExpiresOn: time.Now().Add(time.Hour)}, nil
 }
 
-func TestATokenGivesDataButNoManagement(t *testing.T) {
-	b := newBench(t, setup{options: cosmosdb.Options{AcceptTokens: true}})
+func TestAuth_TokenAllowsOnlyDataPlane(t *testing.T) {
+	b := newFixture(t, setup{options: cosmosdb.Options{AcceptTokens: true}})
 	client, err := azcosmos.NewClient("http://tokens.test/", anyToken{}, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: b.account.Transport()}})
 	require.NoError(t, err)
 	defer client.Close()
@@ -106,8 +106,8 @@ func TestATokenGivesDataButNoManagement(t *testing.T) {
 	_, err = container.Delete(t.Context(), nil)
 	requireStatus(t, err, http.StatusForbidden, 5300)
 
-	// With a token no signature covers the path: the id ".." addresses the container, and only
-	// rights protect it.
+	// A token does not sign the path. The ID ".." addresses the container, which only permissions
+	// protect.
 	_, err = container.DeleteItem(t.Context(), pk, "..", nil)
 	requireStatus(t, err, http.StatusForbidden, 5300)
 	require.Equal(t, 1, b.account.Count("shop", "orders"))
@@ -122,7 +122,7 @@ func TestATokenGivesDataButNoManagement(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestOptionsThatMakeNoSense(t *testing.T) {
+func TestNew_RejectsInvalidOptions(t *testing.T) {
 	_, err := cosmosdb.New(cosmosdb.Options{Key: "not base64!"})
 	require.ErrorContains(t, err, "base64")
 	_, err = cosmosdb.New(cosmosdb.Options{Consistency: "Sometimes"})

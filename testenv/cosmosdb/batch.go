@@ -9,10 +9,10 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// maxBatch is how many operations a batch may have.
+// maxBatch is the maximum number of operations in a batch.
 const maxBatch = 100
 
-// readBatch reads the operations of a batch, with the documents that they bring.
+// readBatch parses a batch's operations and their documents.
 func readBatch(body []byte) ([]operation, error) {
 	var raw []struct {
 		OperationType string          `json:"operationType"`
@@ -36,7 +36,7 @@ func readBatch(body []byte) ([]operation, error) {
 			body:        r.ResourceBody,
 			key:         r.PartitionKey,
 		}
-		if ops[i].bringsDocument() {
+		if ops[i].hasDocument() {
 			ops[i].doc = readDocument(r.ResourceBody)
 		}
 	}
@@ -44,8 +44,8 @@ func readBatch(body []byte) ([]operation, error) {
 	return ops, nil
 }
 
-// batchKey is the id of the first create of a batch, or else of its first operation: the guard by
-// which fault plans know the batch.
+// batchKey returns the key that identifies a batch in a fault plan: the ID of its first create
+// (usually the inbox record), or else of its first operation.
 func batchKey(ops []operation) string {
 	if len(ops) == 0 {
 		return ""
@@ -61,32 +61,32 @@ func batchKey(ops []operation) string {
 	return ops[0].doc.id()
 }
 
-// readsAlone reports whether a request is a batch of nothing but reads, which changes nothing.
-func readsAlone(q *request) bool {
+// isReadOnlyBatch reports whether q is a batch that contains only reads.
+func isReadOnlyBatch(q *request) bool {
 	return q.op == history.ExecuteBatch && q.batch.err == nil &&
 		!slices.ContainsFunc(q.batch.ops, func(op operation) bool { return op.kind != "Read" })
 }
 
-// executeBatch carries out a batch: all operations happen, with status 200, or none, with status
-// 207, the culprit's own status and 424 for the others. Both come with a result for each operation,
-// in order. Batches that are not atomic are refused.
+// executeBatch executes a transactional batch and returns one result per operation, in order. On
+// success the status is 200. On failure nothing is written and the status is 207: the failed
+// operation has its own status, and the others have 424. Non-atomic batches are rejected.
 func (a *Account) executeBatch(q *request, t *transaction) reply {
 	if !q.flag("x-ms-cosmos-batch-atomic") || q.flag("x-ms-cosmos-batch-continue-on-error") {
-		return a.refuseLocked(q, "a batch that is not atomic")
+		return a.unsupportedLocked(q, "a batch that is not atomic")
 	}
 	if slices.ContainsFunc(q.batch.ops, operation.unknownCondition) {
-		return a.refuseLocked(q, "ifNoneMatch of a write in a batch")
+		return a.unsupportedLocked(q, "ifNoneMatch on a write in a batch")
 	}
 	if len(q.body) > maxItem {
-		return refuse(http.StatusRequestEntityTooLarge, 0, "the batch is larger than 2 MB")
+		return errorReply(http.StatusRequestEntityTooLarge, 0, "the batch is larger than 2 MB")
 	}
 
 	ops := q.batch.ops
 	if q.batch.err != nil {
-		return refuse(http.StatusBadRequest, 0, "the batch is not a JSON array of operations")
+		return errorReply(http.StatusBadRequest, 0, "the batch is not a JSON array of operations")
 	}
 	if len(ops) == 0 || len(ops) > maxBatch {
-		return refuse(http.StatusBadRequest, 0, "a batch has 1 to 100 operations")
+		return errorReply(http.StatusBadRequest, 0, "a batch must have 1 to 100 operations")
 	}
 
 	results := make([]result, len(ops))
@@ -114,9 +114,9 @@ func (op operation) unknownCondition() bool {
 	return op.ifNoneMatch != "" && op.kind != "Read"
 }
 
-// failDependents turns every result but the culprit's into 424, with no charge: the culprit has it
-// all.
-func failDependents(results []result, culprit int) []result {
+// failDependents replaces every result except the failed one with 424. The failed operation carries
+// the entire charge.
+func failDependents(results []result, failed int) []result {
 	charge := 0.0
 	for _, r := range results {
 		charge += r.charge
@@ -125,8 +125,8 @@ func failDependents(results []result, culprit int) []result {
 	for i := range out {
 		out[i] = result{status: http.StatusFailedDependency}
 	}
-	out[culprit] = results[culprit]
-	out[culprit].charge = round2(charge)
+	out[failed] = results[failed]
+	out[failed].charge = round2(charge)
 	return out
 }
 

@@ -17,15 +17,15 @@ import (
 
 var byPK = cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}}
 
-// batch executes what fill puts into a batch for the partition "p".
-func (b *bench) batch(t *testing.T, fill func(*azcosmos.TransactionalBatch)) (azcosmos.TransactionalBatchResponse, error) {
+// batch executes a batch, built by fill, in partition "p".
+func (b *fixture) batch(t *testing.T, fill func(*azcosmos.TransactionalBatch)) (azcosmos.TransactionalBatchResponse, error) {
 	t.Helper()
 	batch := b.container.NewTransactionalBatch(azcosmos.NewPartitionKeyString("p"))
 	fill(&batch)
 	return b.container.ExecuteTransactionalBatch(t.Context(), batch, nil)
 }
 
-// conditional sets the state to PAID where a condition holds.
+// conditional returns a patch that sets the state to PAID if condition holds.
 func conditional(condition string) azcosmos.PatchOperations {
 	p := azcosmos.PatchOperations{}
 	p.AppendSet("/state", "PAID")
@@ -33,8 +33,8 @@ func conditional(condition string) azcosmos.PatchOperations {
 	return p
 }
 
-func TestAChangeAndItsRecordAreOneBatch(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestBatch_CommitsPatchWithRecord(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("order"), nil) })
 	require.NoError(t, err)
 	pay := func() (azcosmos.TransactionalBatchResponse, error) {
@@ -51,8 +51,8 @@ func TestAChangeAndItsRecordAreOneBatch(t *testing.T) {
 	require.InDelta(t, sum, resp.RequestCharge, 0.01)
 	again, err := pay()
 	require.NoError(t, err)
-	require.Equal(t, []int{409, 424}, codes(again), "the record decides before the condition is looked at")
-	require.Zero(t, again.OperationResults[1].RequestCharge, "what did not run costs nothing; the culprit has it all")
+	require.Equal(t, []int{409, 424}, codes(again), "the record conflicts before the condition is evaluated")
+	require.Zero(t, again.OperationResults[1].RequestCharge, "the failed operation carries the entire charge")
 	require.InDelta(t, 1.24, again.RequestCharge, 0.001)
 	order, _ := b.account.Document("shop", "orders", "order")
 	require.Contains(t, order.Body, `"state":"PAID"`)
@@ -68,8 +68,8 @@ func codes(r azcosmos.TransactionalBatchResponse) []int {
 
 func doc(id string) []byte { return fmt.Appendf(nil, `{"id":%q,"pk":"p"}`, id) }
 
-func TestAFailedBatchLeavesNothing(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestBatch_RollsBackOnFailure(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("taken"), nil); x.CreateItem(doc("other"), nil) })
 	require.NoError(t, err)
 	taken, _ := b.account.Document("shop", "orders", "taken")
@@ -82,10 +82,10 @@ func TestAFailedBatchLeavesNothing(t *testing.T) {
 		fill func(*azcosmos.TransactionalBatch)
 		want []int
 	}{
-		{"the last create meets a document", func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("taken"), nil) }, []int{424, 424, 409}},
-		{"a document twice", func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("new1"), nil) }, []int{424, 424, 409}},
-		{"a replace of nothing", func(x *azcosmos.TransactionalBatch) { x.ReplaceItem("none", doc("none"), nil) }, []int{424, 424, 404}},
-		{"a read of nothing", func(x *azcosmos.TransactionalBatch) { x.ReadItem("none", nil) }, []int{424, 424, 404}},
+		{"create conflict", func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("taken"), nil) }, []int{424, 424, 409}},
+		{"duplicate create", func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("new1"), nil) }, []int{424, 424, 409}},
+		{"replace of a missing document", func(x *azcosmos.TransactionalBatch) { x.ReplaceItem("none", doc("none"), nil) }, []int{424, 424, 404}},
+		{"read of a missing document", func(x *azcosmos.TransactionalBatch) { x.ReadItem("none", nil) }, []int{424, 424, 404}},
 		{"a stale ETag", func(x *azcosmos.TransactionalBatch) {
 			x.ReplaceItem("taken", doc("taken"), &azcosmos.TransactionalBatchItemOptions{IfMatchETag: &stale})
 		}, []int{424, 424, 412}},
@@ -95,7 +95,7 @@ func TestAFailedBatchLeavesNothing(t *testing.T) {
 		{"a patch whose condition holds and whose ETag is stale", func(x *azcosmos.TransactionalBatch) {
 			x.PatchItem("taken", conditional("from c where c.id = 'taken'"), &azcosmos.TransactionalBatchItemOptions{IfMatchETag: &stale})
 		}, []int{424, 424, 412}},
-		{"a patch whose condition the batch itself breaks", func(x *azcosmos.TransactionalBatch) {
+		{"condition invalidated within the batch", func(x *azcosmos.TransactionalBatch) {
 			x.PatchItem("taken", conditional("from c where NOT IS_DEFINED(c.state)"), nil)
 			x.PatchItem("taken", conditional("from c where NOT IS_DEFINED(c.state)"), nil)
 		}, []int{424, 424, 424, 412}},
@@ -104,7 +104,7 @@ func TestAFailedBatchLeavesNothing(t *testing.T) {
 			x.DeleteItem("taken", &azcosmos.TransactionalBatchItemOptions{IfMatchETag: &current})
 		}, []int{424, 424, 424, 412}},
 		{"a document of another partition", func(x *azcosmos.TransactionalBatch) { x.CreateItem([]byte(`{"id":"x","pk":"q"}`), nil) }, []int{424, 424, 400}},
-		{"a document above 2 MB is too large for the batch too, one that cannot be patched is not", func(x *azcosmos.TransactionalBatch) {
+		{"invalid patch", func(x *azcosmos.TransactionalBatch) {
 			x.PatchItem("taken", unknown, nil)
 		}, []int{424, 424, 400}},
 	}
@@ -129,8 +129,8 @@ func TestAFailedBatchLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestABatchSeesItsOwnWrites(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestBatch_ReadsOwnWrites(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	resp, err := b.batch(t, func(x *azcosmos.TransactionalBatch) {
 		x.CreateItem(doc("a"), nil)
 		x.DeleteItem("a", nil)
@@ -144,8 +144,8 @@ func TestABatchSeesItsOwnWrites(t *testing.T) {
 	require.Equal(t, 1, b.account.Count("shop", "orders"))
 }
 
-func TestBatchesThatAreRefusedAsAWhole(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestBatch_EnforcesLimits(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) {
 		for i := range 101 {
 			x.CreateItem(doc(fmt.Sprint(i)), nil)
@@ -169,8 +169,8 @@ func TestBatchesThatAreRefusedAsAWhole(t *testing.T) {
 	require.Equal(t, 100, b.account.Count("shop", "orders"))
 }
 
-func TestConcurrentBatchesNeverMix(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestBatch_IsolatesConcurrentBatches(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	for round := range 50 {
 		root := fmt.Sprintf("root-%d", round)
 		var wins sync.Map
@@ -200,8 +200,8 @@ func TestConcurrentBatchesNeverMix(t *testing.T) {
 	}
 }
 
-func TestABatchIsOneEventOfTheHistory(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestBatch_RecordsOneEvent(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	for range 2 {
 		_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) {
 			x.CreateItem(doc("guard"), nil)

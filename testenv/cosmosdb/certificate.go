@@ -14,12 +14,12 @@ import (
 	"time"
 )
 
-// SelfSigned makes a certificate for names and addresses that signs itself, and returns it also in
-// PEM for clients to trust. It is valid from an hour ago for ten years.
+// SelfSigned generates a self-signed certificate for the given host names and IP addresses, and
+// also returns it in PEM form for clients to trust. It is valid from one hour ago for ten years.
 func SelfSigned(hosts ...string) (tls.Certificate, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return tls.Certificate{}, nil, fmt.Errorf("cosmosdb: making a key: %w", err)
+		return tls.Certificate{}, nil, fmt.Errorf("cosmosdb: generate key: %w", err)
 	}
 
 	now := time.Now()
@@ -44,7 +44,7 @@ func SelfSigned(hosts ...string) (tls.Certificate, []byte, error) {
 
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
-		return tls.Certificate{}, nil, fmt.Errorf("cosmosdb: making a certificate: %w", err)
+		return tls.Certificate{}, nil, fmt.Errorf("cosmosdb: create certificate: %w", err)
 	}
 
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key},

@@ -8,23 +8,23 @@ import (
 	"time"
 )
 
-// readChangeFeed answers the latest version of every document that was written after a position, in
-// order of writing, and 304 when there is none. Both carry the next position as ETag. Like the
-// service's latest version mode it shows no deletes, no expiries and nothing in between; the
-// documents of one batch are never torn apart by a page.
+// readChangeFeed returns the latest version of each document written after a position, in write
+// order, or 304 if there are none. The ETag holds the next position. Like Azure's latest version
+// mode, it omits deletes, expirations and intermediate versions. A batch is never split across
+// pages.
 func (a *Account) readChangeFeed(q *request, c *container, key partitionKey) reply {
 	if mode := q.header.Get("A-IM"); !strings.EqualFold(mode, "Incremental Feed") {
-		return a.refuseLocked(q, "the change feed mode "+mode)
+		return a.unsupportedLocked(q, "the change feed mode "+mode)
 	}
 
-	after, since, refused := feedStart(q, c)
-	if refused != nil {
-		return *refused
+	after, since, rejection := feedStart(q, c)
+	if rejection != nil {
+		return *rejection
 	}
 
-	within, refused := a.readKeyRange(q, c.def)
-	if refused != nil {
-		return *refused
+	within, rejection := a.readKeyRange(q, c.def)
+	if rejection != nil {
+		return *rejection
 	}
 
 	var physical keyRange
@@ -35,7 +35,7 @@ func (a *Account) readChangeFeed(q *request, c *container, key partitionKey) rep
 	var changed []*version
 	for _, head := range c.documents {
 		if head.lsn > after && head.ts >= since && !head.deleted && head.key.hasPrefix(key) &&
-			c.def.inside(head.key, within) && c.def.inside(head.key, physical) &&
+			c.def.inRange(head.key, within) && c.def.inRange(head.key, physical) &&
 			!c.def.expired(head, time.Now()) {
 			changed = append(changed, head)
 		}
@@ -74,14 +74,13 @@ func (a *Account) readChangeFeed(q *request, c *container, key partitionKey) rep
 	return r
 }
 
-// feedStart reads where a feed begins: after the log sequence number of an ETag, at a time in
-// seconds, now, or at the beginning. The client writes the time with the zone UTC, where HTTP wants
-// GMT; both are taken.
-func feedStart(q *request, c *container) (after, since int64, refused *reply) {
+// feedStart parses the start position: after an ETag's log sequence number, at a Unix time, now, or
+// at the beginning. It accepts both the SDK's zone name UTC and HTTP's GMT.
+func feedStart(q *request, c *container) (after, since int64, rejection *reply) {
 	if s := q.header.Get("If-Modified-Since"); s != "" {
 		at, err := time.Parse(time.RFC1123, s)
 		if err != nil {
-			r := refuse(http.StatusBadRequest, 0, "If-Modified-Since is not a date")
+			r := errorReply(http.StatusBadRequest, 0, "If-Modified-Since is not a date")
 			return 0, 0, &r
 		}
 		since = at.Unix()
@@ -97,7 +96,7 @@ func feedStart(q *request, c *container) (after, since int64, refused *reply) {
 
 	n, err := strconv.ParseInt(strings.Trim(etag, `"`), 10, 64)
 	if err != nil || n < 0 {
-		r := refuse(http.StatusBadRequest, 0, "the ETag is not a position in this change feed")
+		r := errorReply(http.StatusBadRequest, 0, "the ETag is not a position in this change feed")
 		return 0, 0, &r
 	}
 

@@ -6,11 +6,12 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-// The request charges follow published examples. A point read of 1 KB is 1 and of 100 KB is 10, a
-// create without indexing 5 and 50:
-// https://github.com/MicrosoftDocs/azure-docs/blob/017654d14eb78a81d68ea84640b468bcb7fa96d3/articles/cosmos-db/key-value-store-cost.md.
-// In order of magnitude: 0.2 more for each indexed value, a replace or patch twice a create, a
-// refused create 1.24, a query at least 2.3.
+// Request charges follow published examples. A point read costs 1 RU for 1 KB and 10 RU for 100 KB;
+// an unindexed create costs 5 and 50:
+// https://github.com/MicrosoftDocs/azure-docs/blob/017654d14eb78a81d68ea84640b468bcb7fa96d3/articles/cosmos-db/key-value-store-cost.md
+//
+// The rest are approximate: 0.2 per indexed value, twice a create for a replace or patch, 1.24 for
+// a conflicting create, and at least 2.3 for a query.
 const (
 	chargePerKB       = 45.0 / 99
 	chargePerKBRead   = 9.0 / 99
@@ -27,7 +28,7 @@ func kilobytes(n int) float64 { return math.Max(1, math.Ceil(float64(n)/1024)) }
 
 func round2(f float64) float64 { return math.Round(f*100) / 100 }
 
-// readCharge is what a point read costs. Strong and bounded staleness ask two replicas.
+// readCharge returns the cost of a point read. Strong and bounded staleness reads use two replicas.
 func (a *Account) readCharge(size int) float64 {
 	c := 1 + chargePerKBRead*(kilobytes(size)-1)
 	if a.opts.Consistency == "Strong" || a.opts.Consistency == "BoundedStaleness" {
@@ -46,7 +47,7 @@ func createCharge(d definition, v *version) float64 {
 
 func replaceCharge(d definition, v *version) float64 { return round2(2 * createCharge(d, v)) }
 
-// terms counts the values that an index holds.
+// terms counts the indexable values in v.
 func terms(v any) int {
 	n := 0
 	switch v := v.(type) {

@@ -30,7 +30,7 @@ type container struct {
 	offer    *offer
 	physical physicalPartitions
 
-	documents map[documentID]*version // the newest version of each, deleted ones included
+	documents map[documentID]*version // latest versions, including tombstones
 	lsn       int64                   // counts committed transactions
 	created   int64                   // counts documents ever created
 	commits   []commit                // the newest commits, in order
@@ -39,30 +39,30 @@ type container struct {
 // documentID identifies a document in a container.
 type documentID struct{ partition, id string }
 
-// commit tells when a transaction was committed: by the log sequence number of its container, by
-// the count of the account, and by the clock.
+// commit identifies a committed transaction by container log sequence number, account-wide number
+// and time.
 type commit struct {
 	lsn, number int64
 	at          time.Time
 }
 
-// version is one state of a document, and never changes but for its links.
+// version is one version of a document. Its content is immutable.
 type version struct {
 	id   string
 	key  partitionKey
 	raw  []byte // the encoded document with its system properties
 	etag string
 	ts   int64 // seconds since 1970, as in _ts
-	seq  int64 // in order of creation; replacing a document keeps it
+	seq  int64 // creation order; unchanged by a replace
 	commit
 	deleted bool
-	ttl     *int64 // its own time to live in seconds
-	terms   int    // the values that an index holds
+	ttl     *int64 // per-document time to live, in seconds
+	terms   int    // number of indexable values
 
-	read     *jsondoc.Object // by document, once
+	decoded  *jsondoc.Object // cached by document
 	previous *version
-	// expiryNoted tells that the history has been told of the expiry.
-	expiryNoted bool
+	// expiryRecorded is true once the expiry is in the history.
+	expiryRecorded bool
 }
 
 // maxVersions bounds how many versions of a document a lagging replica can show.
@@ -71,19 +71,18 @@ const maxVersions = 32
 // maxCommits bounds how many commits a lagging replica can be behind.
 const maxCommits = 4096
 
-// document returns the document for those who look into it, which must not change it. Most
-// documents are written and nobody ever does, so it is decoded when the first one asks. The
-// account's lock is held.
+// document returns the decoded document, which callers must not modify. Decoding is lazy because
+// most documents are never queried. The account's lock must be held.
 func (v *version) document() *jsondoc.Object {
-	if v.read == nil {
-		v.read, _ = jsondoc.ParseObject(v.raw) // it was encoded here
+	if v.decoded == nil {
+		v.decoded, _ = jsondoc.ParseObject(v.raw) // raw came from jsondoc.Encode
 	}
-	return v.read
+	return v.decoded
 }
 
 func (v *version) documentID() documentID { return documentID{v.key.String(), v.id} }
 
-// expired reports whether the time to live of a version has ended. Every write starts it again.
+// expired reports whether v's time to live has passed. Every write resets it.
 func (d definition) expired(v *version, now time.Time) bool {
 	if d.ttl == nil {
 		return false
@@ -120,16 +119,15 @@ func (a *Account) findContainer(databaseID, id string) *container {
 	return d.containers[i]
 }
 
-// nextETagLocked returns an ETag that no resource of the account has had.
+// nextETagLocked returns an ETag that is unique within the account.
 func (a *Account) nextETagLocked() string {
 	a.etags++
 	return fmt.Sprintf(`"%08x-0000-0700-0000-%012x"`, a.etags, a.etags)
 }
 
-// resourceID builds a _rid from counters, in the form of the service, which its clients take apart:
-// base64 with '-' for '/', of 4 bytes for a database, 4 more with the highest bit set for a
-// container, and 8 more for a document, whose last byte has nothing in its upper half (ResourceId
-// of the clients).
+// resourceID builds a _rid from counters, in the format that the SDKs' ResourceId type parses:
+// base64, with '-' for '/', of 4 bytes for the database, 4 with the high bit set for the container,
+// and 8 for the document. The high nibble of the last document byte is zero.
 func resourceID(levels ...int64) string {
 	b := binary.BigEndian.AppendUint32(nil, uint32(levels[0]))
 	if len(levels) > 1 {

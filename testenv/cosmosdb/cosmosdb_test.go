@@ -20,8 +20,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// bench is an account with a container and a real client for it.
-type bench struct {
+// fixture is an account with one container and an SDK client.
+type fixture struct {
 	account   *cosmosdb.Account
 	client    *azcosmos.Client
 	container *azcosmos.ContainerClient
@@ -29,17 +29,17 @@ type bench struct {
 	history   *history.Log
 }
 
-// setup is how a bench differs from the usual one.
+// setup overrides a fixture's defaults.
 type setup struct {
-	options cosmosdb.Options
-	spec    cosmosdb.ContainerSpec
-	client  azcosmos.ClientOptions
-	mayMiss bool // the test asks for things that are not implemented
+	options          cosmosdb.Options
+	spec             cosmosdb.ContainerSpec
+	client           azcosmos.ClientOptions
+	allowUnsupported bool // the test uses unimplemented features
 }
 
-func newBench(t *testing.T, s setup) *bench {
+func newFixture(t *testing.T, s setup) *fixture {
 	t.Helper()
-	b := &bench{faults: fault.Script(), history: history.New()}
+	b := &fixture{faults: fault.Script(), history: history.New()}
 	s.options.Faults, s.options.History = b.faults, b.history
 	var err error
 	b.account, err = cosmosdb.New(s.options)
@@ -56,7 +56,7 @@ func newBench(t *testing.T, s setup) *bench {
 	b.connect(t, endpoint(t), s.client)
 	t.Cleanup(func() {
 		require.NoError(t, b.account.Close())
-		if !s.mayMiss {
+		if !s.allowUnsupported {
 			require.Empty(t, b.account.Refusals())
 		}
 	})
@@ -65,7 +65,7 @@ func newBench(t *testing.T, s setup) *bench {
 }
 
 // connect replaces the client.
-func (b *bench) connect(t *testing.T, url string, options azcosmos.ClientOptions) {
+func (b *fixture) connect(t *testing.T, url string, options azcosmos.ClientOptions) {
 	t.Helper()
 	cred, err := azcosmos.NewKeyCredential(b.account.Key())
 	require.NoError(t, err)
@@ -76,7 +76,7 @@ func (b *bench) connect(t *testing.T, url string, options azcosmos.ClientOptions
 	require.NoError(t, err)
 }
 
-// endpoint is a host of its own for each test, since azcosmos caches by host for the whole process.
+// endpoint returns a unique host per test, because azcosmos has a process-wide cache keyed by host.
 func endpoint(t *testing.T) string {
 	clean := strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
@@ -87,33 +87,33 @@ func endpoint(t *testing.T) string {
 	return "http://" + strings.ToLower(clean) + ".test/"
 }
 
-func (b *bench) create(t *testing.T, id, document string) {
+func (b *fixture) create(t *testing.T, id, document string) {
 	t.Helper()
 	_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(id), []byte(document), nil)
 	require.NoError(t, err)
 }
 
-func (b *bench) read(ctx context.Context, id string, options *azcosmos.ItemOptions) (azcosmos.ItemResponse, error) {
+func (b *fixture) read(ctx context.Context, id string, options *azcosmos.ItemOptions) (azcosmos.ItemResponse, error) {
 	return b.container.ReadItem(ctx, azcosmos.NewPartitionKeyString(id), id, options)
 }
 
-// requireStatus asserts that an error is an answer with a status and a substatus.
+// requireStatus asserts that err is a response with the given status and substatus.
 func requireStatus(t *testing.T, err error, status, substatus int) *azcore.ResponseError {
 	t.Helper()
 	re, ok := errors.AsType[*azcore.ResponseError](err)
-	require.True(t, ok, "not an answer: %v", err)
+	require.True(t, ok, "not a response error: %v", err)
 	require.Equal(t, status, re.StatusCode, "%v", err)
 	require.Equal(t, fmt.Sprint(substatus), re.RawResponse.Header.Get("x-ms-substatus"))
 	return re
 }
 
-// once is a client that never retries by itself.
-func once() azcosmos.ClientOptions {
+// noRetries returns client options that disable retries.
+func noRetries() azcosmos.ClientOptions {
 	return azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Retry: policy.RetryOptions{MaxRetries: -1}}}
 }
 
-func TestADocumentCanBeCreatedOnceAndReadBack(t *testing.T) {
-	b := newBench(t, setup{})
+func TestCreate_ConflictsOnRepeat(t *testing.T) {
+	b := newFixture(t, setup{})
 	pk := azcosmos.NewPartitionKeyString("1042")
 	resp, err := b.container.CreateItem(t.Context(), pk, []byte(`{"id":"1042","amount":12345678901234567890}`), nil)
 	require.NoError(t, err)
@@ -139,8 +139,8 @@ func TestADocumentCanBeCreatedOnceAndReadBack(t *testing.T) {
 	requireStatus(t, err, http.StatusNotFound, 0)
 }
 
-// errorsAs returns the answer inside an error.
-func errorsAs(err error) (*azcore.ResponseError, bool) {
+// responseError returns the HTTP response error in err's chain.
+func responseError(err error) (*azcore.ResponseError, bool) {
 	return errors.AsType[*azcore.ResponseError](err)
 }
 
@@ -153,12 +153,12 @@ func quote(s string) string {
 	return string(text)
 }
 
-// unmarshal reads JSON without regard to the case of names.
+// unmarshal decodes JSON with case-insensitive names.
 func unmarshal(text []byte, v any) error {
 	return json.Unmarshal(text, v, json.MatchCaseInsensitiveNames(true))
 }
 
 // countEvents counts the events of an operation.
-func (b *bench) countEvents(op string) int {
+func (b *fixture) countEvents(op string) int {
 	return b.history.Count(func(e history.Event) bool { return e.Op == op })
 }

@@ -9,23 +9,22 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-// definition is what a container's properties mean.
+// definition holds a container's parsed properties.
 type definition struct {
 	keyPaths   [][]string
 	keyVersion int
-	// ttl is the defaultTtl in seconds; nil switches expiry off, whatever the documents say.
+	// ttl is the defaultTtl in seconds. If it is nil, nothing expires, even with a per-document
+	// ttl.
 	ttl        *int64
 	uniqueKeys [][][]string
-	// indexed tells that the properties of documents are indexed, which is what writes are charged
-	// for.
+	// indexed is true if document properties are indexed by default, which raises the write charge.
 	indexed bool
-	// searched are the paths that are indexed although nothing else is: a query for a value at one
-	// of them looks at nothing else.
-	searched [][]string
+	// includedPaths are the paths indexed when everything else is excluded. An equality filter on
+	// one of them avoids a scan.
+	includedPaths [][]string
 }
 
-// definitionDefaults are the members of a container that the service adds where a client leaves
-// them out.
+// definitionDefaults are the container properties that Azure adds if a client omits them.
 var definitionDefaults = []struct{ name, text string }{
 	{
 		"indexingPolicy",
@@ -38,12 +37,11 @@ var definitionDefaults = []struct{ name, text string }{
 	{"geospatialConfig", `{"type":"Geography"}`},
 }
 
-// fillDefinition adds what the service adds to the properties of a container: policies, and the
-// kind of the partition key.
+// fillDefinition adds Azure's default policies and partition key kind to a container's properties.
 func fillDefinition(props *jsondoc.Object) {
 	for _, d := range definitionDefaults {
 		if v, ok := props.Get(d.name); !ok || v == nil {
-			v, _ := jsondoc.Parse([]byte(d.text)) // it is valid
+			v, _ := jsondoc.Parse([]byte(d.text)) // constant, valid JSON
 			props.Set(d.name, v)
 		}
 	}
@@ -69,7 +67,7 @@ func fillDefinition(props *jsondoc.Object) {
 // maxKeyPaths is how many levels a hierarchical partition key may have.
 const maxKeyPaths = 3
 
-// readDefinition checks the properties of a container.
+// readDefinition parses and validates a container's properties.
 func readDefinition(props *jsondoc.Object) (definition, error) {
 	var d definition
 	var err error
@@ -80,7 +78,7 @@ func readDefinition(props *jsondoc.Object) (definition, error) {
 	var mode string
 	mode, d.indexed = readIndexing(props)
 	if !d.indexed && !strings.EqualFold(mode, "none") {
-		d.searched = readSearched(props)
+		d.includedPaths = readIncludedPaths(props)
 	}
 	if v, ok := props.Get("defaultTtl"); ok && v != nil {
 		ttl, err := readTTL(v)
@@ -140,17 +138,17 @@ func readIndexing(props *jsondoc.Object) (mode string, indexed bool) {
 	return mode, !strings.EqualFold(mode, "none")
 }
 
-// readSearched returns the paths of single values that are included.
-func readSearched(props *jsondoc.Object) (searched [][]string) {
+// readIncludedPaths returns the scalar paths ("/?") in the indexing policy's includedPaths.
+func readIncludedPaths(props *jsondoc.Object) (includedPaths [][]string) {
 	included, _ := jsondoc.At(props, []string{"indexingPolicy", "includedPaths"})
 	paths, _ := included.([]any)
 	for _, p := range paths {
 		v, _ := jsondoc.At(p, []string{"path"})
 		if text, ok := v.(string); ok && strings.HasSuffix(text, "/?") {
-			searched = append(searched, jsondoc.SplitPath(strings.TrimSuffix(text, "/?")))
+			includedPaths = append(includedPaths, jsondoc.SplitPath(strings.TrimSuffix(text, "/?")))
 		}
 	}
-	return searched
+	return includedPaths
 }
 
 func readUniqueKeys(props *jsondoc.Object) [][][]string {
@@ -178,7 +176,7 @@ func readUniqueKeys(props *jsondoc.Object) [][][]string {
 func readTTL(v any) (int64, error) {
 	f, ok := v.(float64)
 	if !ok || f != math.Trunc(f) || f > math.MaxInt32 || (f < 1 && f != -1) {
-		return 0, fmt.Errorf("a time to live is -1 or 1 to 2147483647 seconds, not %s", jsondoc.String(v))
+		return 0, fmt.Errorf("a time to live must be -1 or 1 to 2147483647 seconds, not %s", jsondoc.String(v))
 	}
 	return int64(f), nil
 }

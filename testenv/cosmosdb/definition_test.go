@@ -10,7 +10,7 @@ import (
 
 func TestContainer_AcceptsJavaKeyVersion(t *testing.T) {
 	members := map[string]string{"partitionKey": `{"paths":["/pk"],"version":"V2"}`}
-	b := newBench(t, setup{spec: cosmosdb.ContainerSpec{Members: members}})
+	b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{Members: members}})
 
 	resp, err := b.container.Read(t.Context(), nil)
 	require.NoError(t, err)

@@ -1,24 +1,20 @@
-// Package cosmosdb is an embedded Azure Cosmos DB for tests and demonstrations: a subset of the
-// REST protocol (version 2020-11-05) that the unmodified azcosmos client works against, and the
-// clients for JavaScript, Python and Java in gateway mode: make clients runs small programs on
-// each.
+// Package cosmosdb is an in-process Azure Cosmos DB emulator for tests and demos. It implements a
+// subset of the REST API (version 2020-11-05) that works with unmodified azcosmos, and with the
+// JavaScript, Python and Java SDKs in gateway mode; "make clients" runs checks with the last three.
 //
-// An [Account] is an http.Handler, and has an in-process transport for clients in testing/synctest
-// bubbles; both doors lead to the same code. What it promises:
+// An [Account] is an http.Handler. [Account.Transport] reaches the same code without a socket, for
+// clients in a testing/synctest bubble. The emulator behaves as follows:
 //
-//   - A write happens completely or not at all, batches included, and its order is the order of the
-//     history.
-//   - Where the service is strict the account is strict: signatures, ETags (in batches too), sizes,
-//     depth, partition keys, unique keys, times to live, ids that the routing gateway cannot
-//     address.
-//   - A header that narrows a request is never ignored: what is not understood or known to be
-//     harmless is refused. Ranges of effective partition keys are honoured for version 2 of the
-//     partition key.
-//   - A query over several partitions has a plan, by which clients run it, for ORDER BY, TOP,
-//     OFFSET, LIMIT and COUNT.
-//   - A number is a double: what a double cannot hold reads back rounded.
-//   - What is not implemented is answered with 501, recorded as history.RefusedByCosmos and listed
-//     by [Account.Refusals].
+//   - Writes and transactional batches are atomic, and the history records them in commit order.
+//   - Azure's rules are enforced for signatures, ETags (also in batches), size, nesting depth,
+//     partition keys, unique keys, time to live, and IDs that the routing gateway cannot address.
+//   - A header that narrows a request is never ignored: x-ms- headers are rejected unless
+//     implemented or known to be harmless. Effective partition key ranges are supported for
+//     partition key version 2.
+//   - Cross-partition queries return a query plan for ORDER BY, TOP, OFFSET, LIMIT and COUNT.
+//   - Numbers are stored as doubles, so extra precision is rounded away.
+//   - Unimplemented features return 501, are recorded as history.RefusedByCosmos and are listed by
+//     [Account.Refusals].
 //
 // All methods are safe for concurrent use. The account uses package time, so it follows a synctest
 // bubble if it is created inside one. Everything is kept in memory. A container has one physical
@@ -26,21 +22,19 @@
 //
 // # Faults
 //
-// The account asks its fault plan before and after the effect of each request; the operation names
-// are those of package history, and the key is the document id (for a batch the id of its first
-// create). A client that gives up does not stop the service: a write that is delayed before its
-// effect still happens.
+// The fault plan is consulted before and after each request is applied. Operations are named in
+// package history, and the key is the document ID (for a batch, the ID of its first create).
+// Cancelling a request does not stop it: a delayed write is still applied.
 //
-//   - Drop cuts the connection: HTTP/1 closes, HTTP/2 resets the stream. In process the error is
-//     io.EOF, or that of the condition [StreamReset] or [ConnectionRefused].
-//   - Silence answers when the client has given up.
-//   - Refuse answers with Status, Substatus, an x-ms-retry-after-ms where there is a hint, and Body
-//     or the usual error. Status 207 or 200 with a literal array as Body imitates the results of a
-//     batch.
-//   - Lag, before a read or query, serves it from a replica that lacks the last write. With a
-//     session token that the replica has not reached the answer is 404/1002.
-//   - Garble answers with text that is not what the client expects: before the effect, or with
-//     status 400, an HTML error page; otherwise the right status with a JSON body that is cut off.
-//     Body replaces either.
-//   - Detach, EndSession and CloseConnection belong to the broker and are refused.
+//   - Drop closes an HTTP/1 connection or resets an HTTP/2 stream. The in-process transport returns
+//     io.EOF, unless the condition is [StreamReset] or [ConnectionRefused].
+//   - Silence sends nothing until the client cancels.
+//   - Refuse responds with Status, Substatus, x-ms-retry-after-ms if there is a retry hint, and
+//     Body or a default error. Use status 207 or 200 with a JSON array as Body to simulate batch
+//     results.
+//   - Lag, before a read or query, serves it from a replica that lacks the last write. If the
+//     session token is ahead of that replica, the response is 404/1002.
+//   - Garble sends a malformed response: an HTML error page in the Before phase, unless Status is
+//     set to a code other than 400, and otherwise truncated JSON. Body overrides either.
+//   - Detach, EndSession and CloseConnection apply only to Service Bus and are rejected.
 package cosmosdb

@@ -6,15 +6,14 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-// document is a document as a client sent it. The object is nil when it cannot be read, and err
-// tells why.
+// document is a document sent by a client. If it is invalid, object is nil and err is set.
 type document struct {
 	size   int
 	object *jsondoc.Object
 	err    error
 }
 
-// readDocument reads a document, unless it is larger than any document may be.
+// readDocument parses a document, unless it exceeds the size limit.
 func readDocument(body []byte) document {
 	d := document{size: len(body)}
 	if d.size > maxItem {
@@ -25,8 +24,7 @@ func readDocument(body []byte) document {
 	return d
 }
 
-// id is the id in the document, or "" when it cannot be read; the operation itself says what is
-// wrong.
+// id returns the document's ID, or "" if it is invalid. The operation reports the error later.
 func (d document) id() string {
 	if d.object == nil {
 		return ""

@@ -9,13 +9,13 @@ import (
 
 const keyHeader = "x-ms-documentdb-partitionkey"
 
-// serveDocuments handles everything below a container's docs. Does: create, upsert, read, replace,
-// patch, delete, batch, query, change feed, listing. Does not: triggers, stored procedures,
-// attachments, If-Modified-Since on a document.
+// serveDocuments handles requests under a container's docs path: create, upsert, read, replace,
+// patch, delete, batch, query, change feed and list. Triggers, stored procedures, attachments and
+// If-Modified-Since on a document are not supported.
 func (a *Account) serveDocuments(q *request) (reply, []history.Write) {
 	c := a.findContainer(q.database(), q.container())
 	if c == nil {
-		return refuse(http.StatusNotFound, substatusOwnerMissing,
+		return errorReply(http.StatusNotFound, substatusOwnerMissing,
 			"the container "+q.entity()+" does not exist; create it first"), nil
 	}
 	if r := a.checkConsistency(q); r != nil {
@@ -23,12 +23,12 @@ func (a *Account) serveDocuments(q *request) (reply, []history.Write) {
 	}
 	id := q.header.Get(headerRangeID)
 	if _, exists := c.physical.index(id); id != "" && !exists {
-		return refuse(http.StatusGone, substatusRangeGone, "the partition key range does not exist"), nil
+		return errorReply(http.StatusGone, substatusRangeGone, "the partition key range does not exist"), nil
 	}
 
 	key, given, err := parsePartitionKey(q.header.Get(keyHeader))
 	if err != nil {
-		return refuse(http.StatusBadRequest, 0, err.Error()), nil
+		return errorReply(http.StatusBadRequest, 0, err.Error()), nil
 	}
 
 	switch q.op {
@@ -37,7 +37,7 @@ func (a *Account) serveDocuments(q *request) (reply, []history.Write) {
 	case history.ReadChangeFeed:
 		return a.readChangeFeed(q, c, key), nil
 	case history.RefusedByCosmos:
-		return refuse(http.StatusMethodNotAllowed, 0, q.method+" is not allowed here"), nil
+		return errorReply(http.StatusMethodNotAllowed, 0, q.method+" is not allowed here"), nil
 	}
 
 	if q.op == history.ExecuteBatch && !given && !q.flag("x-ms-cosmos-batch-atomic") {
@@ -47,28 +47,28 @@ func (a *Account) serveDocuments(q *request) (reply, []history.Write) {
 		return *r, nil
 	}
 	if !given {
-		return refuse(http.StatusBadRequest, 0, "the operation needs a partition key"), nil
+		return errorReply(http.StatusBadRequest, 0, "the operation needs a partition key"), nil
 	}
 
 	if len(key) != len(c.def.keyPaths) {
-		return refuse(http.StatusBadRequest, substatusKeyMismatch,
-			"the partition key has another number of components than the container"), nil
+		return errorReply(http.StatusBadRequest, substatusKeyMismatch,
+			"the number of partition key components does not match the container"), nil
 	}
 
 	return a.serveDocument(q, c, key)
 }
 
-// checkConditionsLocked refuses a condition of which it is not known what the service does with it.
+// checkConditionsLocked rejects preconditions for which Azure's behaviour is unknown.
 func (a *Account) checkConditionsLocked(q *request) *reply {
 	read := q.op == history.ReadDocument
 	var r reply
 	switch {
 	case q.header.Get("If-Modified-Since") != "":
-		r = a.refuseLocked(q, "If-Modified-Since on a document")
+		r = a.unsupportedLocked(q, "If-Modified-Since on a document")
 	case !read && q.header.Get("If-None-Match") != "":
-		r = a.refuseLocked(q, "If-None-Match on a write")
+		r = a.unsupportedLocked(q, "If-None-Match on a write")
 	case read && q.header.Get("If-Match") != "":
-		r = a.refuseLocked(q, "If-Match on a read")
+		r = a.unsupportedLocked(q, "If-Match on a read")
 	default:
 		return nil
 	}
@@ -76,7 +76,7 @@ func (a *Account) checkConditionsLocked(q *request) *reply {
 	return &r
 }
 
-// serveDocument handles the operations on one logical partition. It returns what was written.
+// serveDocument handles an operation on one logical partition and returns its writes.
 func (a *Account) serveDocument(q *request, c *container, key partitionKey) (reply, []history.Write) {
 	now := time.Now()
 	if q.op == history.ReadDocument {
@@ -105,7 +105,7 @@ func (a *Account) serveDocument(q *request, c *container, key partitionKey) (rep
 
 	res := t.apply(op)
 	if res.status >= 400 {
-		r := refuse(res.status, res.substatus, res.message)
+		r := errorReply(res.status, res.substatus, res.message)
 		r.charge = res.charge
 		return r, nil
 	}
@@ -119,7 +119,7 @@ func (a *Account) serveDocument(q *request, c *container, key partitionKey) (rep
 	return r, t.writes()
 }
 
-// writes returns what a committed transaction wrote, in its order.
+// writes returns a committed transaction's writes, in order.
 func (t *transaction) writes() []history.Write {
 	var list []history.Write
 	for _, v := range t.pending {
@@ -128,5 +128,5 @@ func (t *transaction) writes() []history.Write {
 	return list
 }
 
-// isNew reports whether the version is the first of its document, and not a replacement.
+// isNew reports whether v created its document rather than replacing it.
 func (v *version) isNew() bool { return v.previous == nil || v.previous.seq != v.seq }

@@ -11,23 +11,24 @@ import (
 	"syscall"
 )
 
-// Conditions of a Drop, which say how it looks in process. Over sockets they make no difference.
+// Conditions for a Drop fault. They select the in-process transport's error and have no effect over
+// sockets.
 const (
-	// StreamReset looks like a reset HTTP/2 stream: azcosmos cannot tell whether the request had an
-	// effect, and repeats it.
+	// StreamReset simulates an HTTP/2 stream reset. azcosmos cannot tell whether the request was
+	// applied, and retries it.
 	StreamReset = "stream-reset"
-	// ConnectionRefused looks, before the effect, like a port on which nobody listens: the request
-	// was not sent.
+	// ConnectionRefused simulates a closed port: the request is never sent. It applies only in the
+	// Before phase.
 	ConnectionRefused = "connection-refused"
 )
 
 var _ http.Handler = (*Account)(nil)
 
-// ServeHTTP is the door for sockets, the routing gateway. It works with HTTP/1 and HTTP/2.
+// ServeHTTP emulates the routing gateway, over HTTP/1 or HTTP/2.
 func (a *Account) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.serveHTTP(w, r, false) }
 
-// ComputeGateway returns a second door to the same account, which takes document ids that the
-// routing gateway refuses.
+// ComputeGateway returns a handler for the same account that also accepts the document IDs that the
+// routing gateway rejects.
 func (a *Account) ComputeGateway() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { a.serveHTTP(w, r, true) })
 }
@@ -55,13 +56,13 @@ func (a *Account) serveHTTP(w http.ResponseWriter, r *http.Request, compute bool
 
 	w.WriteHeader(o.reply.status)
 	if o.reply.status != http.StatusNoContent && o.reply.status != http.StatusNotModified {
-		// The client may have gone; there is nobody to tell.
+		// The write fails only if the client has disconnected.
 		_, _ = w.Write(o.reply.body)
 	}
 }
 
-// wireName is the spelling of a header as the service sends it. Python programs look headers up by
-// their exact spelling.
+// wireName returns a header name in Azure's letter case, because Python programs look headers up
+// case-sensitively.
 func wireName(name string) string {
 	if lower := strings.ToLower(name); strings.HasPrefix(lower, "x-ms-") || lower == "etag" || lower == "lsn" {
 		return lower
@@ -69,8 +70,8 @@ func wireName(name string) string {
 	return name
 }
 
-// breakConnection ends a request without a reply. HTTP/1 connections are closed. An HTTP/2 stream
-// can only be reset by this panic, which net/http documents for the purpose and recovers by itself.
+// breakConnection ends a request without a response. It closes an HTTP/1 connection. An HTTP/2
+// stream can be reset only by panicking with http.ErrAbortHandler, which net/http recovers.
 func breakConnection(w http.ResponseWriter) {
 	if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
 		_ = conn.Close()
@@ -79,9 +80,9 @@ func breakConnection(w http.ResponseWriter) {
 	panic(http.ErrAbortHandler)
 }
 
-// Transport returns the in-process door: a client that hands requests to the account without a
-// socket. Do returns when the reply is there or the context of the request ends, whichever is
-// first. Responses are complete; nothing is streamed.
+// Transport returns an Azure SDK transport that calls the account in process, without a socket. Do
+// returns when the response is ready or the request's context is done. Responses are buffered, not
+// streamed.
 func (a *Account) Transport() interface {
 	Do(*http.Request) (*http.Response, error)
 } {
@@ -94,23 +95,23 @@ type transport struct{ account *Account }
 func (t *transport) Do(r *http.Request) (*http.Response, error) {
 	ctx := r.Context()
 	if err := ctx.Err(); err != nil {
-		return nil, failed(r, err)
+		return nil, urlError(r, err)
 	}
 
-	inside := r.WithContext(ctx)
-	if inside.Host == "" {
-		inside.Host = r.URL.Host
+	inner := r.WithContext(ctx)
+	if inner.Host == "" {
+		inner.Host = r.URL.Host
 	}
 
-	q, err := newRequest(inside, false)
+	q, err := newRequest(inner, false)
 	if r.Body != nil {
 		_ = r.Body.Close()
 	}
 	if err != nil {
-		return nil, failed(r, err)
+		return nil, urlError(r, err)
 	}
 	if !t.account.enter() {
-		return nil, failed(r, closedError{})
+		return nil, urlError(r, closedError{})
 	}
 
 	done := make(chan outcome, 1)
@@ -122,34 +123,34 @@ func (t *transport) Do(r *http.Request) (*http.Response, error) {
 	case o := <-done:
 		return o.response(r)
 	case <-ctx.Done():
-		return nil, failed(r, ctx.Err())
+		return nil, urlError(r, ctx.Err())
 	}
 }
 
-// enter counts a request in, unless the account is closed.
+// enter registers an in-flight request. It returns false if the account is closed.
 func (a *Account) enter() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.shut {
+	if a.isClosed {
 		return false
 	}
 	a.inflight.Add(1)
 	return true
 }
 
-// response turns an outcome into what an http.Client would return.
+// response converts an outcome to the result of http.Client.Do.
 func (o outcome) response(r *http.Request) (*http.Response, error) {
 	switch {
 	case o.ending == silent && r.Context().Err() != nil:
-		return nil, failed(r, r.Context().Err())
-	case o.ending == silent, o.ending == ended:
-		return nil, failed(r, closedError{})
+		return nil, urlError(r, r.Context().Err())
+	case o.ending == silent, o.ending == aborted:
+		return nil, urlError(r, closedError{})
 	case o.ending != sent && o.condition == StreamReset:
-		return nil, failed(r, streamError{})
+		return nil, urlError(r, streamError{})
 	case o.ending != sent && o.condition == ConnectionRefused:
-		return nil, failed(r, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED})
+		return nil, urlError(r, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED})
 	case o.ending != sent:
-		return nil, failed(r, io.EOF)
+		return nil, urlError(r, io.EOF)
 	}
 
 	body := o.reply.body
@@ -168,8 +169,8 @@ func (o outcome) response(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// failed wraps an error as http.Client does.
-func failed(r *http.Request, err error) error {
+// urlError wraps an error as http.Client does.
+func urlError(r *http.Request, err error) error {
 	method := r.Method[:1]
 	for _, c := range r.Method[1:] {
 		method += string(c | 0x20)
@@ -177,7 +178,7 @@ func failed(r *http.Request, err error) error {
 	return &url.Error{Op: method, URL: r.URL.String(), Err: err}
 }
 
-// streamError stands for the error of a reset HTTP/2 stream.
+// streamError imitates the error for an HTTP/2 stream reset.
 type streamError struct{}
 
 func (streamError) Error() string {

@@ -9,53 +9,52 @@ import (
 	"strings"
 )
 
-// keyRange is a range of effective partition keys, the hashes by which the service spreads logical
-// partitions: upper-case hexadecimal text, the minimum inside and the maximum outside of the range.
-// The zero keyRange has every key.
+// keyRange is a half-open range [min, max) of effective partition keys: the upper-case hexadecimal
+// hashes by which Azure distributes logical partitions. The zero value contains every key.
 type keyRange struct{ min, max string }
 
 func (r keyRange) has(epk string) bool { return r.min <= epk && (r.max == "" || epk < r.max) }
 
-// readKeyRange reads the range that a request is narrowed to.
+// readKeyRange parses the range to which a request is restricted.
 func (a *Account) readKeyRange(q *request, d definition) (keyRange, *reply) {
 	r := keyRange{min: strings.ToUpper(q.header.Get(headerStartEPK)), max: strings.ToUpper(q.header.Get(headerEndEPK))}
 	kind := q.header.Get(headerReadKeyType)
-	refused := func(what string) (keyRange, *reply) {
-		answer := a.refuseLocked(q, what)
-		return r, &answer
+	unsupported := func(what string) (keyRange, *reply) {
+		response := a.unsupportedLocked(q, what)
+		return r, &response
 	}
 	switch {
 	case r == keyRange{} && kind == "":
 		return r, nil
 	case kind != "" && !strings.EqualFold(kind, "EffectivePartitionKeyRange"):
-		return refused("the read key type " + kind)
+		return unsupported("the read key type " + kind)
 	case d.keyVersion != 2 && (r.min != "" || r.max != "" && r.max != "FF"):
-		return refused("effective partition keys of a container whose partition key has version 1")
+		return unsupported("effective partition keys of a container whose partition key has version 1")
 	case !isHexText(r.min) || !isHexText(r.max) || r.max != "" && r.min >= r.max:
-		no := refuse(http.StatusBadRequest, 0,
-			"the range of effective partition keys from "+r.min+" to "+r.max+" is not a range of hexadecimal texts")
-		return r, &no
+		rejection := errorReply(http.StatusBadRequest, 0,
+			"the range of effective partition keys from "+r.min+" to "+r.max+" is not a valid hexadecimal range")
+		return r, &rejection
 	}
 
 	return r, nil
 }
 
-// inside reports whether a document with this partition key is in the range.
-func (d definition) inside(k partitionKey, r keyRange) bool {
-	return r == keyRange{} || r == keyRange{max: "FF"} || r.has(d.effective(k))
+// inRange reports whether partition key k hashes into r.
+func (d definition) inRange(k partitionKey, r keyRange) bool {
+	return r == keyRange{} || r == keyRange{max: "FF"} || r.has(d.effectiveKey(k))
 }
 
 func isHexText(s string) bool {
 	return !strings.ContainsFunc(s, func(c rune) bool { return c > 'f' || !isHex(byte(c)) })
 }
 
-// effective is the effective partition key of a value, for version 2 of the hash. A hierarchical
-// key has the hashes of its components one after the other, so that a prefix of the value has a
-// prefix of the text. As the clients compute it (azure-cosmos 4.17.1 for Python, partition_key.py).
-func (d definition) effective(k partitionKey) string {
+// effectiveKey returns the effective partition key for hash version 2. A hierarchical key
+// concatenates its components' hashes, so key prefixes map to string prefixes. It matches the SDKs
+// (azure-cosmos 4.17.1 for Python, partition_key.py).
+func (d definition) effectiveKey(k partitionKey) string {
 	var text strings.Builder
 	for _, component := range k {
-		lo, hi := murmur128(hashed(component))
+		lo, hi := murmur128(hashInput(component))
 		sum := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, hi), lo)
 		sum[0] &= 0x3f // below the maximum FF
 		text.WriteString(strings.ToUpper(hex.EncodeToString(sum)))
@@ -63,8 +62,8 @@ func (d definition) effective(k partitionKey) string {
 	return text.String()
 }
 
-// hashed is what the hash sees of a component: its type, and its value.
-func hashed(component any) []byte {
+// hashInput encodes a component's type and value for hashing.
+func hashInput(component any) []byte {
 	switch c := component.(type) {
 	case nil:
 		return []byte{1}

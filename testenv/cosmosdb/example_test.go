@@ -13,7 +13,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// The reply to a create is lost, and the client meets its own document when it tries again.
+// The response to a create is lost, so the client's retry conflicts with its own document.
 func Example() {
 	plan := fault.Script(fault.On(history.CreateDocument).After(fault.DropReply()))
 	account, err := cosmosdb.New(cosmosdb.Options{Faults: plan})
@@ -34,15 +34,15 @@ func Example() {
 
 	for range 2 {
 		_, err := orders.CreateItem(context.Background(), azcosmos.NewPartitionKeyString("1042"), []byte(`{"id":"1042"}`), nil)
-		if answer, ok := errors.AsType[*azcore.ResponseError](err); ok {
-			fmt.Println("answered", answer.StatusCode)
+		if response, ok := errors.AsType[*azcore.ResponseError](err); ok {
+			fmt.Println("status", response.StatusCode)
 		} else {
-			fmt.Println("answer lost:", err != nil)
+			fmt.Println("response lost:", err != nil)
 		}
 	}
 	fmt.Println("documents:", account.Count("shop", "orders"))
 	// Output:
-	// answer lost: true
-	// answered 409
+	// response lost: true
+	// status 409
 	// documents: 1
 }

@@ -20,19 +20,19 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-func (b *bench) tryCreate(ctx context.Context, id string) error {
+func (b *fixture) tryCreate(ctx context.Context, id string) error {
 	_, err := b.container.CreateItem(ctx, azcosmos.NewPartitionKeyString(id), []byte(`{"id":"`+id+`"}`), nil)
 	return err
 }
 
-func TestALostReplyLeavesTheDocument(t *testing.T) {
+func TestFault_LostResponseKeepsWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		b.faults.Add(fault.On(history.CreateDocument).After(fault.DropReply()))
 		err := b.tryCreate(t.Context(), "a")
 		require.ErrorIs(t, err, io.EOF)
-		_, answered := errorsAs(err)
-		require.False(t, answered)
+		_, responded := responseError(err)
+		require.False(t, responded)
 		require.Equal(t, 1, b.account.Count("shop", "orders"))
 		require.Equal(t, 1, b.faults.Applied())
 		requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusConflict, 0)
@@ -47,28 +47,27 @@ func TestALostReplyLeavesTheDocument(t *testing.T) {
 	})
 }
 
-func TestALostRequestLeavesNothing(t *testing.T) {
-	b := newBench(t, setup{client: once()})
+func TestFault_LostRequestWritesNothing(t *testing.T) {
+	b := newFixture(t, setup{client: noRetries()})
 	b.faults.Add(fault.On(history.CreateDocument).Before(fault.DropReply()))
 	require.ErrorIs(t, b.tryCreate(t.Context(), "a"), io.EOF)
 	require.Zero(t, b.account.Count("shop", "orders"))
 	require.NoError(t, b.tryCreate(t.Context(), "a"))
 }
 
-func TestAResetStreamMakesTheClientMeetItsOwnWrite(t *testing.T) {
+func TestFault_StreamResetRetryConflicts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{Kind: fault.Drop, Condition: cosmosdb.StreamReset}))
-		// One call: the client repeats the create by itself and reports the conflict with its own
-		// document.
+		// The SDK retries the create internally and reports a conflict with its own document.
 		requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusConflict, 0)
 		require.Equal(t, 1, b.account.Count("shop", "orders"))
 	})
 }
 
-func TestARefusedConnectionIsTriedAgain(t *testing.T) {
+func TestFault_RefusedConnectionIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		refused := fault.Action{Kind: fault.Drop, Condition: cosmosdb.ConnectionRefused}
 		b.faults.Add(fault.On(history.CreateDocument).Before(refused))
 		require.NoError(t, b.tryCreate(t.Context(), "a"))
@@ -78,9 +77,9 @@ func TestARefusedConnectionIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestThrottlingIsWaitedOut(t *testing.T) {
+func TestFault_ThrottleSetsRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
 		b.faults.Add(fault.On(history.CreateDocument).Times(2).Before(fault.Throttle(5 * time.Second)))
 		start := time.Now()
@@ -94,19 +93,19 @@ func TestThrottlingIsWaitedOut(t *testing.T) {
 	})
 }
 
-func TestAThrottleWithoutHintHasNoHeader(t *testing.T) {
-	b := newBench(t, setup{client: once()})
+func TestFault_ThrottleWithoutHint(t *testing.T) {
+	b := newFixture(t, setup{client: noRetries()})
 	b.faults.Add(fault.On(history.CreateDocument).Before(fault.Reply(429, 3200)))
 	re := requireStatus(t, b.tryCreate(t.Context(), "a"), 429, 3200)
 	require.Empty(t, re.RawResponse.Header.Get("x-ms-retry-after-ms"))
 }
 
-func TestRefusalsCarryTheirStatus(t *testing.T) {
+func TestFault_ReplySetsStatus(t *testing.T) {
 	for _, tt := range []struct{ status, substatus int }{
 		{408, 0}, {410, 1007}, {449, 0}, {500, 0}, {503, 0}, {403, 1014}, {403, 5300}, {401, 0}, {413, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBench(t, setup{client: once()})
+			b := newFixture(t, setup{client: noRetries()})
 			b.faults.Add(fault.On(history.CreateDocument).Always().Before(fault.Reply(tt.status, tt.substatus)))
 			requireStatus(t, b.tryCreate(t.Context(), "a"), tt.status, tt.substatus)
 			require.Zero(t, b.account.Count("shop", "orders"))
@@ -118,9 +117,9 @@ func TestRefusalsCarryTheirStatus(t *testing.T) {
 	}
 }
 
-func TestDelaysOverlap(t *testing.T) {
+func TestFault_DelaysOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
 		b.faults.Add(fault.On(history.CreateDocument).Always().Before(fault.Wait(time.Minute)))
 		start := time.Now()
@@ -134,9 +133,9 @@ func TestDelaysOverlap(t *testing.T) {
 	})
 }
 
-func TestAClientThatGivesUpDoesNotStopItsWrite(t *testing.T) {
+func TestFault_CancelledWriteStillApplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
 		b.faults.Add(fault.On(history.CreateDocument).Before(fault.Wait(time.Minute)))
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -150,9 +149,9 @@ func TestAClientThatGivesUpDoesNotStopItsWrite(t *testing.T) {
 	})
 }
 
-func TestSilenceLastsUntilTheClientGivesUp(t *testing.T) {
+func TestFault_SilenceLastsUntilDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
 		b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{Kind: fault.Silence}))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -164,9 +163,9 @@ func TestSilenceLastsUntilTheClientGivesUp(t *testing.T) {
 	})
 }
 
-func TestClosingEndsSilencesAndDelaysWithoutEffect(t *testing.T) {
+func TestClose_AbortsPendingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{client: once()})
+		b := newFixture(t, setup{client: noRetries()})
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
 		b.faults.Add(fault.On(history.CreateDocument).Key("silent").Before(fault.Action{Kind: fault.Silence}))
 		b.faults.Add(fault.On(history.CreateDocument).Key("slow").Before(fault.Wait(time.Hour)))
@@ -185,11 +184,11 @@ func TestClosingEndsSilencesAndDelaysWithoutEffect(t *testing.T) {
 	})
 }
 
-func TestGarbledReplies(t *testing.T) {
-	b := newBench(t, setup{client: once()})
+func TestFault_Garble(t *testing.T) {
+	b := newFixture(t, setup{client: noRetries()})
 	b.faults.Add(fault.On(history.CreateDocument).Before(fault.Action{Kind: fault.Garble}))
 	err := b.tryCreate(t.Context(), "a")
-	re, ok := errorsAs(err)
+	re, ok := responseError(err)
 	require.True(t, ok)
 	require.Equal(t, http.StatusBadRequest, re.StatusCode)
 	require.Contains(t, re.RawResponse.Header.Get("Content-Type"), "text/html")
@@ -202,37 +201,37 @@ func TestGarbledReplies(t *testing.T) {
 	require.Equal(t, `{"id":"`, string(resp.Value))
 
 	b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{Kind: fault.Garble, Status: 503, Body: "<html>gateway</html>"}))
-	re, ok = errorsAs(b.tryCreate(t.Context(), "b"))
+	re, ok = responseError(b.tryCreate(t.Context(), "b"))
 	require.True(t, ok)
 	require.Equal(t, 503, re.StatusCode)
 	require.Equal(t, 2, b.account.Count("shop", "orders"))
 }
 
-func TestABatchResultCanBeAnything(t *testing.T) {
-	b := newBench(t, setup{spec: byPK, client: once()})
-	say := func(status int, body string) (azcosmos.TransactionalBatchResponse, error) {
+func TestFault_OverridesBatchResults(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK, client: noRetries()})
+	respondWith := func(status int, body string) (azcosmos.TransactionalBatchResponse, error) {
 		b.faults.Clear()
 		b.faults.Add(fault.On(history.ExecuteBatch).Key("guard").Before(fault.Action{Kind: fault.Refuse, Status: status, Body: body}))
 		return b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("guard"), nil); x.CreateItem(doc("line"), nil) })
 	}
 
-	resp, err := say(207, `[{"statusCode":409},{"statusCode":201}]`)
+	resp, err := respondWith(207, `[{"statusCode":409},{"statusCode":201}]`)
 	require.NoError(t, err)
 	require.False(t, resp.Success)
 	require.Equal(t, []int{409, 201}, codes(resp))
 
-	resp, err = say(200, `[]`)
+	resp, err = respondWith(200, `[]`)
 	require.NoError(t, err)
 	require.True(t, resp.Success)
 	require.Empty(t, resp.OperationResults)
 
-	_, err = say(207, `not JSON`)
+	_, err = respondWith(207, `not JSON`)
 	require.Error(t, err)
 	require.Zero(t, b.account.Count("shop", "orders"))
 }
 
-func TestAFaultThatDoesNotFitIsRefusedLoudly(t *testing.T) {
-	b := newBench(t, setup{client: once(), mayMiss: true})
+func TestFault_RejectsUnsupportedKinds(t *testing.T) {
+	b := newFixture(t, setup{client: noRetries(), allowUnsupported: true})
 	b.faults.Add(fault.On(history.CreateDocument).Before(fault.DetachLink("amqp:link:detach-forced")))
 	requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusNotImplemented, 0)
 	b.faults.Add(fault.On(history.CreateDocument).Before(fault.Action{Kind: fault.Lag}))
@@ -243,8 +242,8 @@ func TestAFaultThatDoesNotFitIsRefusedLoudly(t *testing.T) {
 	require.Zero(t, b.account.Count("shop", "orders"))
 }
 
-func TestACallHappensAtItsMoment(t *testing.T) {
-	b := newBench(t, setup{})
+func TestFault_CallRunsInItsPhase(t *testing.T) {
+	b := newFixture(t, setup{})
 	var before, after int
 	b.faults.Add(fault.On(history.CreateDocument).Before(fault.Call(func() { before = b.account.Count("shop", "orders") })))
 	b.faults.Add(fault.On(history.CreateDocument).After(fault.Call(func() { after = b.account.Count("shop", "orders") })))
@@ -252,9 +251,9 @@ func TestACallHappensAtItsMoment(t *testing.T) {
 	require.Equal(t, []int{0, 1}, []int{before, after})
 }
 
-func TestAnAccountThatCannotBeReadFailsTheFirstCall(t *testing.T) {
+func TestFault_SDKCachesAccountReadFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		b.faults.Add(fault.On(history.ReadAccount).Always().Before(fault.Reply(503, 0)))
 		require.Error(t, b.tryCreate(t.Context(), "a"))
 		b.faults.Clear()
@@ -264,8 +263,8 @@ func TestAnAccountThatCannotBeReadFailsTheFirstCall(t *testing.T) {
 	})
 }
 
-func TestACancelledRequestNeverArrives(t *testing.T) {
-	b := newBench(t, setup{client: once()})
+func TestTransport_SkipsCancelledRequest(t *testing.T) {
+	b := newFixture(t, setup{client: noRetries()})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	err := b.tryCreate(ctx, "a")
@@ -273,9 +272,9 @@ func TestACancelledRequestNeverArrives(t *testing.T) {
 	require.Zero(t, b.countEvents(history.CreateDocument))
 }
 
-func TestAClosedAccountTellsTheClientNotToTryAgain(t *testing.T) {
+func TestClose_ErrorIsNonRetriable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		require.NoError(t, b.account.Close())
 		start := time.Now()
 		err := b.tryCreate(t.Context(), "a")

@@ -20,26 +20,26 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// What the clients of other languages send and Go does not, as raw requests.
+// These tests reproduce raw requests that other languages' SDKs send and the Go SDK does not.
 
 // raw is one request, by default a POST to the documents of shop/orders.
 type raw struct {
 	method, path string
-	signed       string // kind and link that the signature covers, "docs dbs/shop/colls/orders" by default
+	signed       string // signed resource type and link; default "docs dbs/shop/colls/orders"
 	header       map[string]string
 	body         string
 }
 
-// answered is a reply with its body as JSON.
-type answered struct {
+// rawResponse is a response with its body decoded as JSON.
+type rawResponse struct {
 	status int
-	header map[string][]string // by names as they are spelled
+	header map[string][]string // keys are not canonicalized
 	text   string
 	json   map[string]any
 }
 
-// do signs a request with the account key and carries it out.
-func (b *bench) do(t *testing.T, r raw) answered {
+// do signs a request with the account key and executes it.
+func (b *fixture) do(t *testing.T, r raw) rawResponse {
 	t.Helper()
 	if r.method == "" {
 		r.method = http.MethodPost
@@ -67,13 +67,13 @@ func (b *bench) do(t *testing.T, r raw) answered {
 
 	w := httptest.NewRecorder()
 	b.account.ServeHTTP(w, q)
-	a := answered{status: w.Code, header: w.Header(), text: w.Body.String()}
-	_ = json.Unmarshal(w.Body.Bytes(), &a.json) // some answers are lists or empty
+	a := rawResponse{status: w.Code, header: w.Header(), text: w.Body.String()}
+	_ = json.Unmarshal(w.Body.Bytes(), &a.json) // some bodies are arrays or empty
 	return a
 }
 
-// query asks over all partitions with more headers.
-func (b *bench) rawQuery(t *testing.T, text string, header map[string]string) answered {
+// rawQuery runs a cross-partition query with extra headers.
+func (b *fixture) rawQuery(t *testing.T, text string, header map[string]string) rawResponse {
 	t.Helper()
 	h := map[string]string{"Content-Type": "application/query+json", "x-ms-documentdb-query": "True", "x-ms-documentdb-query-enablecrosspartition": "True"}
 	for n, v := range header {
@@ -82,8 +82,8 @@ func (b *bench) rawQuery(t *testing.T, text string, header map[string]string) an
 	return b.do(t, raw{header: h, body: fmt.Sprintf(`{"query":%q,"parameters":[]}`, text)})
 }
 
-// ids returns the ids of the documents of an answer.
-func (a answered) ids() []string {
+// ids returns the document IDs in a response.
+func (a rawResponse) ids() []string {
 	list, _ := a.json["Documents"].([]any)
 	ids := []string{}
 	for _, d := range list {
@@ -93,9 +93,9 @@ func (a answered) ids() []string {
 	return ids
 }
 
-func seeded(t *testing.T, spec cosmosdb.ContainerSpec, documents ...string) *bench {
+func seeded(t *testing.T, spec cosmosdb.ContainerSpec, documents ...string) *fixture {
 	t.Helper()
-	b := newBench(t, setup{spec: spec, mayMiss: true})
+	b := newFixture(t, setup{spec: spec, allowUnsupported: true})
 	for _, d := range documents {
 		require.NoError(t, b.account.Seed("shop", "orders", d))
 	}
@@ -110,7 +110,7 @@ const (
 	epkFive    = "19C08621B135968252FB34B4CF66F811" // 5
 )
 
-func TestARangeOfEffectivePartitionKeysNarrowsARequest(t *testing.T) {
+func TestKeyRange_FiltersResults(t *testing.T) {
 	b := seeded(t, tenants, `{"id":"a","tenant":"tenant-1","n":5}`, `{"id":"b","tenant":"tenant-1","n":6}`, `{"id":"c","tenant":"tenant-2","n":5}`)
 	prefix := map[string]string{"x-ms-read-key-type": "EffectivePartitionKeyRange", "x-ms-start-epk": epkTenant1, "x-ms-end-epk": epkTenant1 + "FF"}
 	point := map[string]string{"x-ms-read-key-type": "EffectivePartitionKeyRange", "x-ms-start-epk": strings.ToLower(epkTenant1 + epkFive), "x-ms-end-epk": epkTenant1 + epkFive + "FF"}
@@ -131,7 +131,7 @@ func TestARangeOfEffectivePartitionKeysNarrowsARequest(t *testing.T) {
 	}
 }
 
-func TestEveryKindOfKeyHasItsEffectivePartitionKey(t *testing.T) {
+func TestEffectiveKey_MatchesPythonSDK(t *testing.T) {
 	b := seeded(t, byPK)
 	for key, epk := range map[string]string{
 		`""`: "32E9366E637A71B4E710384B2F4970A0", `"a"`: "3A5381E1114EB8D3FCC90795045B49B7", `"` + strings.Repeat("ä", 40) + `"`: "27174A7338A2CF171D192B90A38D6C88",
@@ -144,7 +144,7 @@ func TestEveryKindOfKeyHasItsEffectivePartitionKey(t *testing.T) {
 	}
 }
 
-func TestAHeaderThatNarrowsIsNeverIgnored(t *testing.T) {
+func TestHeaders_RejectsUnsupportedFilters(t *testing.T) {
 	epk := map[string]string{"x-ms-start-epk": "00", "x-ms-end-epk": "10"}
 	asQuery := map[string]string{"x-ms-documentdb-query": "True", "x-ms-documentdb-query-enablecrosspartition": "True", "Content-Type": "application/query+json"}
 	with := func(a map[string]string, name, value string) map[string]string {
@@ -163,18 +163,18 @@ func TestAHeaderThatNarrowsIsNeverIgnored(t *testing.T) {
 		status  int
 		want    string
 	}{
-		{"a range of keys at a create", 2, raw{header: with(epk, "x-ms-documentdb-partitionkey", `["a"]`), body: `{"id":"1","pk":"a"}`}, 501, "effective partition keys"},
-		{"a range of keys of version 1", 1, raw{header: with(asQuery, "x-ms-start-epk", "05C1"), body: anyQuery}, 501, "version 1"},
+		{"key range on a create", 2, raw{header: with(epk, "x-ms-documentdb-partitionkey", `["a"]`), body: `{"id":"1","pk":"a"}`}, 501, "effective partition keys"},
+		{"key range with hash version 1", 1, raw{header: with(asQuery, "x-ms-start-epk", "05C1"), body: anyQuery}, 501, "version 1"},
 		{"a range of ids", 2, raw{header: with(asQuery, "x-ms-start-id", "a"), body: anyQuery}, 501, "x-ms-start-id"},
 		{"another read key type", 2, raw{header: with(asQuery, "x-ms-read-key-type", "ResourceId"), body: anyQuery}, 501, "read key type ResourceId"},
 		{"a filter by schema", 2, raw{header: with(asQuery, "x-ms-documentdb-filterby-schema-rid", "x"), body: anyQuery}, 501, "filterby-schema-rid"},
-		{"a header that nobody knows", 2, raw{header: with(asQuery, "x-ms-cosmos-only-mine", "True"), body: anyQuery}, 501, "x-ms-cosmos-only-mine"},
+		{"unknown header", 2, raw{header: with(asQuery, "x-ms-cosmos-only-mine", "True"), body: anyQuery}, 501, "x-ms-cosmos-only-mine"},
 		{"a trigger", 2, raw{header: with(asQuery, "x-ms-documentdb-pre-trigger-include", "t"), body: anyQuery}, 501, "pre-trigger-include"},
-		{"a range that is none", 2, raw{header: with(with(asQuery, "x-ms-start-epk", "20"), "x-ms-end-epk", "10"), body: anyQuery}, 400, "not a range"},
-		{"a range that is not hexadecimal", 2, raw{header: with(asQuery, "x-ms-start-epk", "xyz"), body: anyQuery}, 400, "not a range"},
-		{"another container of this name", 2, raw{header: with(asQuery, "x-ms-cosmos-intended-collection-rid", "AAAAAAAAAAA="), body: anyQuery}, 400, "deleted and created again"},
+		{"inverted range", 2, raw{header: with(with(asQuery, "x-ms-start-epk", "20"), "x-ms-end-epk", "10"), body: anyQuery}, 400, "not a valid hexadecimal range"},
+		{"a range that is not hexadecimal", 2, raw{header: with(asQuery, "x-ms-start-epk", "xyz"), body: anyQuery}, 400, "not a valid hexadecimal range"},
+		{"recreated container", 2, raw{header: with(asQuery, "x-ms-cosmos-intended-collection-rid", "AAAAAAAAAAA="), body: anyQuery}, 400, "deleted and created again"},
 		{"If-None-Match on a create", 2, raw{header: map[string]string{"x-ms-documentdb-partitionkey": `["a"]`, "If-None-Match": "*"}, body: `{"id":"1","pk":"a"}`}, 501, "If-None-Match"},
-		{"ifNoneMatch of a write in a batch", 2, raw{header: map[string]string{"x-ms-documentdb-partitionkey": `["a"]`, "x-ms-cosmos-is-batch-request": "True", "x-ms-cosmos-batch-atomic": "True"},
+		{"ifNoneMatch on a batch write", 2, raw{header: map[string]string{"x-ms-documentdb-partitionkey": `["a"]`, "x-ms-cosmos-is-batch-request": "True", "x-ms-cosmos-batch-atomic": "True"},
 			body: `[{"operationType":"Delete","id":"1","ifNoneMatch":"*"}]`}, 501, "ifNoneMatch"},
 	}
 
@@ -194,32 +194,32 @@ func TestAHeaderThatNarrowsIsNeverIgnored(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreToldAsTheyHappen(t *testing.T) {
-	var told []string
-	b := newBench(t, setup{spec: byPK, mayMiss: true, options: cosmosdb.Options{OnRefusal: func(what string) { told = append(told, what) }}})
+func TestOnRefusal_ReportsUnsupportedQuery(t *testing.T) {
+	var reported []string
+	b := newFixture(t, setup{spec: byPK, allowUnsupported: true, options: cosmosdb.Options{OnRefusal: func(feature string) { reported = append(reported, feature) }}})
 	require.Equal(t, 501, b.rawQuery(t, "SELECT DISTINCT c.x FROM c", nil).status)
-	require.Equal(t, b.account.Refusals(), told)
+	require.Equal(t, b.account.Refusals(), reported)
 }
 
-func TestResourceIDsHaveTheFormOfTheService(t *testing.T) {
+func TestResourceID_MatchesAzureFormat(t *testing.T) {
 	b := seeded(t, byPK, `{"id":"1","pk":"a"}`)
 	got := b.do(t, raw{method: http.MethodGet, path: "/dbs/shop/colls/orders/docs/1", signed: "docs dbs/shop/colls/orders/docs/1", header: map[string]string{"x-ms-documentdb-partitionkey": `["a"]`}})
 	require.Equal(t, 200, got.status)
 	document, err := base64.StdEncoding.DecodeString(strings.ReplaceAll(got.json["_rid"].(string), "-", "/"))
 	require.NoError(t, err)
 	require.Len(t, document, 16)
-	require.Equal(t, byte(0x80), document[4]&0x80, "a container has the highest bit of its part")
-	require.Zero(t, document[15]>>4, "a document has none in the last half")
+	require.Equal(t, byte(0x80), document[4]&0x80, "the container part has its high bit set")
+	require.Zero(t, document[15]>>4, "the high nibble of the last byte is zero")
 	owner := got.header["x-ms-content-path"][0]
 	container, err := base64.StdEncoding.DecodeString(strings.ReplaceAll(owner, "-", "/"))
 	require.NoError(t, err)
 	require.Equal(t, document[:8], container)
 	require.Equal(t, []string{"dbs/shop/colls/orders"}, got.header["x-ms-alt-content-path"])
 	require.Equal(t, []string{"1"}, got.header["lsn"])
-	require.NotEmpty(t, got.header["x-ms-request-charge"], "names of headers are in lower case")
+	require.NotEmpty(t, got.header["x-ms-request-charge"], "header names are lower case")
 	require.NotEmpty(t, got.header["etag"])
 
-	t.Run("and address resources", func(t *testing.T) {
+	t.Run("addresses resources", func(t *testing.T) {
 		self := strings.TrimSuffix(got.json["_self"].(string), "/")
 		key := map[string]string{"x-ms-documentdb-partitionkey": `["a"]`}
 		rid := strings.ToLower(got.json["_rid"].(string))
@@ -230,21 +230,21 @@ func TestResourceIDsHaveTheFormOfTheService(t *testing.T) {
 		feed := strings.Join(parts[:4], "/")
 		list := b.do(t, raw{method: http.MethodGet, path: "/" + feed + "/docs", signed: "docs " + strings.ToLower(parts[3])})
 		require.Equal(t, []string{"1"}, list.ids())
-		gone := b.do(t, raw{method: http.MethodDelete, path: "/" + self, signed: "docs " + rid, header: key})
-		require.Equal(t, 204, gone.status)
+		deleted := b.do(t, raw{method: http.MethodDelete, path: "/" + self, signed: "docs " + rid, header: key})
+		require.Equal(t, 204, deleted.status)
 		require.Equal(t, 1, b.history.Count(func(e history.Event) bool { return e.Op == history.DeleteDocument && e.Key == "1" }))
 		require.Equal(t, 404, b.do(t, raw{method: http.MethodGet, path: "/" + self, signed: "docs " + rid, header: key}).status)
 	})
 }
 
 // replace is a PUT of a document of the partition "a".
-func (b *bench) replace(t *testing.T, id, body string) answered {
+func (b *fixture) replace(t *testing.T, id, body string) rawResponse {
 	t.Helper()
 	return b.do(t, raw{method: http.MethodPut, path: "/dbs/shop/colls/orders/docs/" + id, signed: "docs dbs/shop/colls/orders/docs/" + id,
 		header: map[string]string{"x-ms-documentdb-partitionkey": `["a"]`}, body: body})
 }
 
-func TestAReplaceWithAnotherIDIsARename(t *testing.T) {
+func TestReplace_NewIDRenames(t *testing.T) {
 	spec := byPK
 	spec.UniqueKeys = [][]string{{"/u"}}
 	b := seeded(t, spec, `{"id":"old","pk":"a","u":1}`, `{"id":"taken","pk":"a","u":2}`)
@@ -252,7 +252,7 @@ func TestAReplaceWithAnotherIDIsARename(t *testing.T) {
 	require.Equal(t, 409, b.replace(t, "old", `{"id":"taken","pk":"a","u":3}`).status)
 	require.Equal(t, 409, b.replace(t, "old", `{"id":"new","pk":"a","u":2}`).status, "a unique key")
 	after, _ := b.account.Document("shop", "orders", "old")
-	require.Equal(t, before, after, "a refused rename changes nothing")
+	require.Equal(t, before, after, "a rejected rename changes nothing")
 	got := b.replace(t, "old", `{"id":"new","pk":"a","u":1}`)
 	require.Equal(t, 200, got.status, got.text)
 	require.Equal(t, 404, b.replace(t, "old", `{"id":"old","pk":"a"}`).status)
@@ -261,25 +261,25 @@ func TestAReplaceWithAnotherIDIsARename(t *testing.T) {
 	require.Equal(t, 2, b.account.Count("shop", "orders"))
 }
 
-func TestPatchesAsOtherClientsSendThem(t *testing.T) {
+func TestPatch_OtherSDKFormats(t *testing.T) {
 	const document = `{"id":"1","pk":"a","n":1,"from":{"x":7},"list":[1,2,3]}`
 	tests := []struct {
 		name, patch string
 		status      int
 		want        string // in the document afterwards
 	}{
-		{"operations alone", `[{"op":"incr","path":"/n","value":2}]`, 200, `"n":3`},
+		{"bare operations array", `[{"op":"incr","path":"/n","value":2}]`, 200, `"n":3`},
 		{"move to a new member", `[{"op":"move","from":"/from/x","path":"/to"}]`, 200, `"to":7}`},
 		{"move over a member", `{"operations":[{"op":"move","from":"/from","path":"/n"}]}`, 200, `"n":{"x":7},"list"`},
 		{"move within a list", `[{"op":"move","from":"/list/0","path":"/list/2"}]`, 200, `"list":[2,3,1]`},
-		{"move out of nothing", `[{"op":"move","from":"/none","path":"/to"}]`, 400, `"n":1,"from":{"x":7}`},
+		{"move from a missing path", `[{"op":"move","from":"/none","path":"/to"}]`, 400, `"n":1,"from":{"x":7}`},
 		{"move into itself", `[{"op":"move","from":"/from","path":"/from/x"}]`, 400, `"from":{"x":7}`},
 		{"move of the id", `[{"op":"move","from":"/id","path":"/x"}]`, 400, `"id":"1"`},
-		{"move to a missing parent leaves everything", `[{"op":"incr","path":"/n","value":2},{"op":"move","from":"/from","path":"/no/where"}]`, 400, `"n":1,"from":{"x":7}`},
+		{"move to a missing parent rolls back", `[{"op":"incr","path":"/n","value":2},{"op":"move","from":"/from","path":"/no/where"}]`, 400, `"n":1,"from":{"x":7}`},
 		{"a condition that holds", `{"condition":"from c where c.n = 1","operations":[{"op":"set","path":"/n","value":5}]}`, 200, `"n":5`},
 		{"a condition that does not hold", `{"condition":"from c where c.n > 1","operations":[{"op":"set","path":"/n","value":5}]}`, 412, `"n":1`},
-		{"a condition on what is not there", `{"condition":"from c where NOT IS_DEFINED(c.state)","operations":[{"op":"set","path":"/state","value":"PAID"}]}`, 200, `"state":"PAID"`},
-		{"a condition that is no query", `{"condition":"c.n = 1","operations":[{"op":"set","path":"/n","value":5}]}`, 400, `"n":1`},
+		{"condition on a missing property", `{"condition":"from c where NOT IS_DEFINED(c.state)","operations":[{"op":"set","path":"/state","value":"PAID"}]}`, 200, `"state":"PAID"`},
+		{"malformed condition", `{"condition":"c.n = 1","operations":[{"op":"set","path":"/n","value":5}]}`, 400, `"n":1`},
 	}
 
 	for _, tt := range tests {
@@ -294,8 +294,8 @@ func TestPatchesAsOtherClientsSendThem(t *testing.T) {
 	}
 }
 
-func TestWhatTheServiceAddsToAContainer(t *testing.T) {
-	b := newBench(t, setup{})
+func TestContainer_AddsDefaults(t *testing.T) {
+	b := newFixture(t, setup{})
 	got := b.do(t, raw{path: "/dbs/shop/colls", signed: "colls dbs/shop", body: `{"id":"plain","partitionKey":{"paths":["/pk"]}}`})
 	require.Equal(t, 201, got.status, got.text)
 	require.Equal(t, "Hash", got.json["partitionKey"].(map[string]any)["kind"])
@@ -306,8 +306,8 @@ func TestWhatTheServiceAddsToAContainer(t *testing.T) {
 	require.Len(t, b.do(t, raw{method: http.MethodGet, path: "/dbs", signed: "dbs "}).json["Databases"], 1)
 }
 
-func TestThroughputIsChecked(t *testing.T) {
-	b := newBench(t, setup{})
+func TestThroughput_ValidatesAutoscale(t *testing.T) {
+	b := newFixture(t, setup{})
 	for settings, want := range map[string]int{`{"maxThroughput":4000}`: 201, `{"maxThroughput":1500}`: 400, `{"maxThroughput":0}`: 400, `{}`: 400, `x`: 400} {
 		id := fmt.Sprintf("auto-%x", settings)
 		got := b.do(t, raw{path: "/dbs/shop/colls", signed: "colls dbs/shop", body: `{"id":"` + id + `","partitionKey":{"paths":["/pk"]}}`,
@@ -316,7 +316,7 @@ func TestThroughputIsChecked(t *testing.T) {
 	}
 }
 
-func TestBulkCarriesOutEachOperationForItself(t *testing.T) {
+func TestBulk_OperationsAreIndependent(t *testing.T) {
 	b := seeded(t, byPK, `{"id":"taken","pk":"a"}`)
 	got := b.do(t, raw{
 		header: map[string]string{"x-ms-cosmos-is-batch-request": "True", "x-ms-cosmos-batch-atomic": "False", "x-ms-cosmos-batch-continue-on-error": "True", "x-ms-documentdb-partitionkeyrangeid": "0"},
@@ -337,7 +337,7 @@ func TestBulkCarriesOutEachOperationForItself(t *testing.T) {
 	require.Equal(t, 1, b.history.Count(func(e history.Event) bool { return e.Op == history.ExecuteBatch && e.Effect && len(e.Documents) == 2 }))
 }
 
-func TestDeletingAPartitionIsRefusedHoweverItIsSigned(t *testing.T) {
+func TestPartitionDelete_IsUnsupported(t *testing.T) {
 	b := seeded(t, byPK, `{"id":"1","pk":"a"}`)
 	for client, kind := range map[string]string{"Python": "partitionkey", "JavaScript": "colls"} {
 		got := b.do(t, raw{path: "/dbs/shop/colls/orders/operations/partitionkeydelete", signed: kind + " dbs/shop/colls/orders", header: map[string]string{"x-ms-documentdb-partitionkey": `["a"]`}})
@@ -346,9 +346,9 @@ func TestDeletingAPartitionIsRefusedHoweverItIsSigned(t *testing.T) {
 	require.Equal(t, 1, b.account.Count("shop", "orders"))
 }
 
-func TestQueryPlans(t *testing.T) {
+func TestQuery_ReturnsPlan(t *testing.T) {
 	b := seeded(t, byPK)
-	plan := func(text string) answered {
+	plan := func(text string) rawResponse {
 		return b.rawQuery(t, text, map[string]string{"x-ms-cosmos-is-query-plan-request": "True", "x-ms-cosmos-supported-query-features": "OrderBy, Top"})
 	}
 	tests := []struct {
@@ -387,9 +387,9 @@ func TestQueryPlans(t *testing.T) {
 
 			require.Equal(t, 400, direct.status)
 			require.Equal(t, []string{"1004"}, direct.header["x-ms-substatus"])
-			var told any
-			require.NoError(t, json.Unmarshal([]byte(direct.json["additionalErrorInfo"].(string)), &told))
-			require.Equal(t, any(got.json), told, "a query that the gateway cannot answer comes back with its plan")
+			var reported any
+			require.NoError(t, json.Unmarshal([]byte(direct.json["additionalErrorInfo"].(string)), &reported))
+			require.Equal(t, any(got.json), reported, "the gateway error includes the query plan")
 			one := b.rawQuery(t, strings.ReplaceAll(tt.rewritten+strings.Repeat(tt.query, b2i(tt.rewritten == "")), "{documentdb-formattableorderbyquery-filter}", "true"),
 				map[string]string{"x-ms-documentdb-partitionkeyrangeid": "0"})
 			require.Equal(t, 200, one.status, one.text)
@@ -408,7 +408,7 @@ func b2i(b bool) int {
 	return 0
 }
 
-func TestTheChangeFeedTellsTheLogSequenceNumber(t *testing.T) {
+func TestChangeFeed_IncludesLSN(t *testing.T) {
 	b := seeded(t, byPK, `{"id":"1","pk":"a"}`, `{"id":"2","pk":"a"}`)
 	got := b.do(t, raw{method: http.MethodGet, header: map[string]string{"A-IM": "Incremental Feed"}})
 	require.Equal(t, []string{"1", "2"}, got.ids())

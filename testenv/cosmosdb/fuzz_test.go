@@ -11,8 +11,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 )
 
-// FuzzRequest sends whatever comes to mind, as a caller with a token so that no signature is in the
-// way. Nothing may panic, every answer has the service's headers, and the container stays readable.
+// FuzzRequest sends arbitrary requests, using a token to bypass signature checks. It checks that
+// nothing panics, every response has Azure's headers, and the container stays readable.
 func FuzzRequest(f *testing.F) {
 	const docs = "/dbs/shop/colls/orders/docs"
 	f.Add("POST", docs, "x-ms-documentdb-partitionkey: [\"a\"]", `{"id":"a"}`)
@@ -51,9 +51,9 @@ func FuzzRequest(f *testing.F) {
 		w := httptest.NewRecorder()
 		account.ServeHTTP(w, r)
 		require.GreaterOrEqual(t, w.Code, 200)
-		spelled := map[string][]string(w.Header()) // in lower case, as the service writes it
-		require.NotEmpty(t, spelled["x-ms-request-charge"])
-		require.NotEmpty(t, spelled["x-ms-activity-id"])
+		wireHeaders := map[string][]string(w.Header()) // lower-case keys, as in Azure
+		require.NotEmpty(t, wireHeaders["x-ms-request-charge"])
+		require.NotEmpty(t, wireHeaders["x-ms-activity-id"])
 		for _, d := range account.Documents("shop", "orders") {
 			require.NotEmpty(t, d.ETag)
 		}

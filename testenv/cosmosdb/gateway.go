@@ -5,15 +5,14 @@ import (
 	"strings"
 )
 
-// maxSegment is the longest escaped path segment that the routing gateway's web server accepts, in
-// bytes. Clients see it as an HTML page with status 400 from about 264 characters on; the server's
-// documented limit is 260.
+// maxSegment is the documented limit of the routing gateway's web server on an escaped path
+// segment, in bytes. Clients observe an HTML 400 page from about 264 characters.
 const maxSegment = 260
 
-// gatewayVerdict imitates what the routing gateway does to document ids in a path, and returns its
-// refusal or nil. Creating and batches do not come by here, since their ids stand in the body: such
-// a document can be created but not addressed. The compute gateway takes every id.
-func gatewayVerdict(q *request) *reply {
+// checkGatewayID returns the routing gateway's error response for a document ID in the path, or
+// nil. Creates and batches carry IDs in the body, so they can create documents that cannot be
+// addressed. The compute gateway accepts every ID.
+func checkGatewayID(q *request) *reply {
 	if q.resource != documentResource {
 		return nil
 	}
@@ -25,10 +24,10 @@ func gatewayVerdict(q *request) *reply {
 	id := q.part(5)
 	switch {
 	case strings.ContainsFunc(id, func(r rune) bool { return r < 0x20 || r == 0x7f }):
-		r := refuse(http.StatusBadRequest, 0, "the id in the path has a control character")
+		r := errorReply(http.StatusBadRequest, 0, "the id in the path has a control character")
 		return &r
 	case strings.ContainsAny(id, `/\#`), strings.TrimRight(id, " \u00a0") != id, hasPercentEscape(id):
-		return unauthorized("the signature does not fit the path that the gateway made of this id")
+		return unauthorized("the signature does not match the path after the gateway normalized this id")
 	}
 
 	return nil
@@ -47,7 +46,7 @@ func isHex(c byte) bool {
 	return '0' <= c && c <= '9' || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F'
 }
 
-// htmlBadRequest is the page that the gateway's web server answers when it does not like a URL.
+// htmlBadRequest returns the gateway web server's error page for an invalid URL.
 func htmlBadRequest() reply {
 	return reply{
 		status:    http.StatusBadRequest,

@@ -10,31 +10,31 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// ending says what becomes of a reply.
+// ending is how a request ends on the wire.
 type ending int
 
 const (
-	sent   ending = iota
-	cut           // the connection breaks instead
-	silent        // nothing is sent until the client gives up
-	ended         // the account was closed meanwhile
+	sent    ending = iota
+	dropped        // the connection is dropped
+	silent         // nothing is sent until the client cancels
+	aborted        // the account was closed
 )
 
-// outcome is how a request ends.
+// outcome is the result of serving a request.
 type outcome struct {
 	ending   ending
 	reply    reply
 	activity string
-	// condition tells how a cut looks in process: StreamReset, ConnectionRefused, or nothing for a
-	// closed connection.
+	// condition selects the in-process error for a dropped connection: StreamReset,
+	// ConnectionRefused, or "" for io.EOF.
 	condition string
 }
 
-// serve carries a request through: who sent it, the faults before its effect, the effect, the
-// faults after it. ctx ends when the client has gone; it ends silences, and nothing else.
+// serve authenticates and executes a request, injecting faults before and after. Cancelling ctx
+// only ends a Silence fault.
 func (a *Account) serve(ctx context.Context, q *request) outcome {
 	activity := a.activity(q)
-	a.nameResources(q)
+	a.resolveRIDs(q)
 	if r := a.authenticate(q, time.Now()); r != nil {
 		return a.finish(q, activity, *r)
 	}
@@ -44,7 +44,7 @@ func (a *Account) serve(ctx context.Context, q *request) outcome {
 
 	r, alive := a.perform(q, activity)
 	if !alive {
-		return outcome{ending: ended}
+		return outcome{ending: aborted}
 	}
 	if o := a.applyFault(ctx, q, fault.After, activity, r); o != nil {
 		return *o
@@ -53,7 +53,7 @@ func (a *Account) serve(ctx context.Context, q *request) outcome {
 	return outcome{reply: r, activity: activity}
 }
 
-// finish records a reply that needed no lock and returns it.
+// finish records and returns a response for a request that was not executed.
 func (a *Account) finish(q *request, activity string, r reply) outcome {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -61,13 +61,13 @@ func (a *Account) finish(q *request, activity string, r reply) outcome {
 	return outcome{reply: r, activity: activity}
 }
 
-// perform does what the request asks for, in one step as far as others can see. alive is false when
-// the account has been closed meanwhile, and then nothing has happened.
+// perform executes the request atomically. If the account is closed, it does nothing and alive is
+// false.
 func (a *Account) perform(q *request, activity string) (r reply, alive bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if a.shut {
+	if a.isClosed {
 		return reply{}, false
 	}
 
@@ -77,21 +77,21 @@ func (a *Account) perform(q *request, activity string) (r reply, alive bool) {
 		if r.session == "" {
 			r.session = c.session()
 		}
-		r = locate(q, r, c)
+		r = withContentPath(q, r, c)
 	}
 
 	a.record(q, activity, r, writes)
 	return r, true
 }
 
-// dispatch finds the handler. writes are what was written to documents.
+// dispatch routes the request to its handler and returns the response and any document writes.
 func (a *Account) dispatch(q *request) (r reply, writes []history.Write) {
 	if q.isData() && a.denied != nil {
-		return refuse(a.denied.status, a.denied.substatus,
+		return errorReply(a.denied.status, a.denied.substatus,
 			"the identity has no data plane role that allows this on the account"), nil
 	}
 	if action := a.missingAction(q); action != "" {
-		return refuse(http.StatusForbidden, substatusActionDenied,
+		return errorReply(http.StatusForbidden, substatusActionDenied,
 			"the principal does not have required RBAC permissions to perform action ["+action+"]"), nil
 	}
 	if q.resource != accountResource {
@@ -104,7 +104,7 @@ func (a *Account) dispatch(q *request) (r reply, writes []history.Write) {
 	case accountResource:
 		return a.readAccount(q), nil
 	case partitionDelete:
-		return a.refuseLocked(q, "the deletion of all documents of a partition key"), nil
+		return a.unsupportedLocked(q, "the deletion of all documents of a partition key"), nil
 	case documentFeed, documentResource:
 		return a.serveDocuments(q)
 	case databaseFeed, databaseResource, containerFeed, containerResource, offerFeed, offerResource:
@@ -112,25 +112,24 @@ func (a *Account) dispatch(q *request) (r reply, writes []history.Write) {
 	case rangeFeed:
 		return a.readRanges(q), nil
 	default:
-		return a.refuseLocked(q, "the path "+q.path), nil
+		return a.unsupportedLocked(q, "the path "+q.path), nil
 	}
 }
 
-// refuseLocked answers a request for something that the account does not implement, and remembers
-// it.
-func (a *Account) refuseLocked(q *request, what string) reply {
-	refused := q.method + " " + q.path + ": " + what
-	a.refusals = append(a.refusals, refused)
+// unsupportedLocked records the use of an unimplemented feature and returns a 501 response.
+func (a *Account) unsupportedLocked(q *request, feature string) reply {
+	entry := q.method + " " + q.path + ": " + feature
+	a.refusals = append(a.refusals, entry)
 	if a.opts.OnRefusal != nil {
-		a.opts.OnRefusal(refused)
+		a.opts.OnRefusal(entry)
 	}
-	r := refuse(http.StatusNotImplemented, 0, "the embedded Cosmos DB does not implement "+what)
+	r := errorReply(http.StatusNotImplemented, 0, "the embedded Cosmos DB does not implement "+feature)
 	a.opts.History.Add(
-		history.Event{Op: history.RefusedByCosmos, Entity: q.entity(), Key: q.key, Status: r.status, Error: what})
+		history.Event{Op: history.RefusedByCosmos, Entity: q.entity(), Key: q.key, Status: r.status, Error: feature})
 	return r
 }
 
-// record tells the history about a request that reached its end.
+// record adds a completed request to the history.
 func (a *Account) record(q *request, activity string, r reply, writes []history.Write) {
 	e := history.Event{
 		Op:        q.op,
@@ -142,8 +141,8 @@ func (a *Account) record(q *request, activity string, r reply, writes []history.
 		Activity:  activity,
 		Error:     r.message,
 		Writes:    writes,
-		Effect: r.status/100 == 2 && changes(q) &&
-			(len(writes) > 0 || r.status != http.StatusMultiStatus && !readsAlone(q)),
+		Effect: r.status/100 == 2 && isWrite(q) &&
+			(len(writes) > 0 || r.status != http.StatusMultiStatus && !isReadOnlyBatch(q)),
 	}
 	if q.op == history.ExecuteBatch {
 		for _, w := range writes {
@@ -160,8 +159,8 @@ func (a *Account) record(q *request, activity string, r reply, writes []history.
 	a.opts.History.Add(e)
 }
 
-// changes reports whether the request changes something when it succeeds.
-func changes(q *request) bool {
+// isWrite reports whether the request changes state when it succeeds.
+func isWrite(q *request) bool {
 	switch q.op {
 	case history.ReadAccount,
 		history.ReadDocument,
@@ -173,13 +172,13 @@ func changes(q *request) bool {
 	return q.method != http.MethodGet && !q.isQuery()
 }
 
-// activity returns the client's id of the request, or makes one up.
+// activity returns the request's activity ID, or generates one.
 func (a *Account) activity(q *request) string {
 	if id := q.header.Get("x-ms-activity-id"); id != "" {
 		return id
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.anyActivity++
-	return fmt.Sprintf("00000000-0000-0000-0000-%012x", a.anyActivity)
+	a.activityIDs++
+	return fmt.Sprintf("00000000-0000-0000-0000-%012x", a.activityIDs)
 }

@@ -6,10 +6,9 @@ import (
 	"strings"
 )
 
-// The headers that narrow a request to some documents, or say what it does. A request that carries
-// one of these and is answered as if it did not would return other tenants' documents, so that
-// every header of the service's family x-ms- is either understood, known to have no influence on
-// the answer, or refused.
+// Headers that restrict a request to certain documents or change its meaning. Ignoring one could
+// return other tenants' documents, so every x-ms- header is implemented, known to be harmless, or
+// rejected.
 const (
 	headerStartEPK    = "x-ms-start-epk"
 	headerEndEPK      = "x-ms-end-epk"
@@ -19,8 +18,8 @@ const (
 	headerRangeID     = "x-ms-documentdb-partitionkeyrangeid"
 )
 
-// understoodHeaders are carried out.
-var understoodHeaders = []string{
+// supportedHeaders are implemented.
+var supportedHeaders = []string{
 	headerStartEPK, headerEndEPK, headerReadKeyType, headerIntendedRID, headerQueryPlan, headerRangeID, keyHeader,
 	"x-ms-activity-id", "x-ms-consistency-level", "x-ms-continuation", "x-ms-cosmos-batch-atomic",
 	"x-ms-cosmos-batch-continue-on-error", "x-ms-cosmos-is-batch-request", "x-ms-cosmos-offer-autopilot-settings",
@@ -29,8 +28,7 @@ var understoodHeaders = []string{
 	"x-ms-max-item-count", "x-ms-offer-throughput", "x-ms-session-token",
 }
 
-// harmlessHeaders are hints to the service, or tell it who asks. The answer has the same documents
-// without them.
+// harmlessHeaders are hints or client metadata. They do not affect which documents are returned.
 var harmlessHeaders = []string{
 	"x-ms-client-id",
 	"x-ms-client-request-id",
@@ -73,11 +71,11 @@ var harmlessHeaders = []string{
 	"x-ms-version",
 }
 
-// unknownHeader returns a header of the request that is not known to be safe to pass over, or "".
+// unknownHeader returns an x-ms- header that is neither supported nor harmless, or "".
 func unknownHeader(h http.Header) string {
 	for name := range h {
 		name = strings.ToLower(name)
-		if strings.HasPrefix(name, "x-ms-") && !slices.Contains(understoodHeaders, name) &&
+		if strings.HasPrefix(name, "x-ms-") && !slices.Contains(supportedHeaders, name) &&
 			!slices.Contains(harmlessHeaders, name) {
 			return name
 		}
@@ -85,25 +83,25 @@ func unknownHeader(h http.Header) string {
 	return ""
 }
 
-// checkHeadersLocked refuses a request whose headers ask for more than the account can do.
+// checkHeadersLocked rejects a request with unsupported headers or a stale container _rid.
 func (a *Account) checkHeadersLocked(q *request) *reply {
-	refused := func(what string) *reply {
-		r := a.refuseLocked(q, what)
+	unsupported := func(feature string) *reply {
+		r := a.unsupportedLocked(q, feature)
 		return &r
 	}
 	if h := unknownHeader(q.header); h != "" {
-		return refused("the header " + h)
+		return unsupported("the header " + h)
 	}
 
 	reads := q.resource == documentFeed && (q.isQuery() || q.method == http.MethodGet)
 	narrowed := q.header.Get(headerStartEPK) != "" || q.header.Get(headerEndEPK) != "" ||
 		q.header.Get(headerReadKeyType) != ""
 	if narrowed && !reads {
-		return refused("a range of effective partition keys for anything but a query, a list or a change feed")
+		return unsupported("a range of effective partition keys for anything but a query, a list or a change feed")
 	}
 	if c := a.findContainer(q.database(), q.container()); c != nil {
 		if rid := q.header.Get(headerIntendedRID); rid != "" && rid != c.rid {
-			r := refuse(http.StatusBadRequest, substatusOtherContainer,
+			r := errorReply(http.StatusBadRequest, substatusRIDMismatch,
 				"the container was deleted and created again: its _rid is "+c.rid+", not "+rid)
 			return &r
 		}

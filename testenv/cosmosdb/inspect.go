@@ -11,33 +11,32 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// ContainerSpec describes a container to be made by [Account.CreateContainer].
+// ContainerSpec describes a container for [Account.CreateContainer].
 type ContainerSpec struct {
 	// ID names the container.
 	ID string
-	// PartitionKey are the paths of the partition key. Defaults to /id.
+	// PartitionKey lists the partition key paths. Defaults to /id.
 	PartitionKey []string
-	// KeyVersion is the version of the partition key hash. Defaults to 2; version 1 looks at 101
-	// bytes of a key.
+	// KeyVersion is the partition key hash version. Defaults to 2. Version 1 hashes only the first
+	// 101 bytes.
 	KeyVersion int
-	// DefaultTTL is the defaultTtl in seconds: 0 leaves it out, so that nothing ever expires; -1
-	// lets documents expire that have a ttl of their own.
+	// DefaultTTL is the defaultTtl in seconds. Zero disables expiry; -1 expires only documents that
+	// have a ttl property.
 	DefaultTTL int
 	// UniqueKeys are lists of paths whose values together are unique in a logical partition.
 	UniqueKeys [][]string
 	// IndexNothing excludes all properties from indexing, which makes writes cheaper.
 	IndexNothing bool
-	// Members are further members of the definition as JSON text by name, for whatever the other
-	// fields cannot say. They win over the other fields.
+	// Members holds additional container properties as JSON, by name. They override the other
+	// fields.
 	Members map[string]string
 }
 
-// Document is a stored document as a test sees it.
+// Document is a snapshot of a stored document.
 type Document struct {
-	// ID is the id.
+	// ID is the document ID.
 	ID string
-	// Partition is the JSON of the partition key value: of the value itself, or of an array of
-	// several.
+	// Partition is the partition key as JSON: a single value, or an array for a hierarchical key.
 	Partition string
 	// ETag is the current ETag, with its quotes.
 	ETag string
@@ -45,7 +44,7 @@ type Document struct {
 	Body string
 }
 
-// CreateDatabase makes a database without a request. It fails when there is one of this name.
+// CreateDatabase creates a database directly. It returns an error if the database exists.
 func (a *Account) CreateDatabase(id string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -58,8 +57,8 @@ func (a *Account) CreateDatabase(id string) error {
 	return nil
 }
 
-// CreateContainer makes a container without a request, and its database where that is missing. It
-// fails when there is a container of this name or the definition is not valid.
+// CreateContainer creates a container directly, and its database if necessary. It returns an error
+// if the container exists or spec is invalid.
 func (a *Account) CreateContainer(databaseID string, spec ContainerSpec) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -71,7 +70,7 @@ func (a *Account) CreateContainer(databaseID string, spec ContainerSpec) error {
 
 	def, err := readDefinition(props)
 	if err != nil {
-		return fmt.Errorf("cosmosdb: the container %q: %w", spec.ID, err)
+		return fmt.Errorf("cosmosdb: invalid container %q: %w", spec.ID, err)
 	}
 	if a.findContainer(databaseID, spec.ID) != nil {
 		return fmt.Errorf("cosmosdb: the container %q already exists", databaseID+"/"+spec.ID)
@@ -79,9 +78,9 @@ func (a *Account) CreateContainer(databaseID string, spec ContainerSpec) error {
 
 	d := a.findDatabase(databaseID)
 	if d == nil {
-		own := jsondoc.NewObject()
-		own.Set("id", databaseID)
-		d = a.addDatabase(own, databaseID)
+		databaseProps := jsondoc.NewObject()
+		databaseProps.Set("id", databaseID)
+		d = a.addDatabase(databaseProps, databaseID)
 	}
 
 	fillDefinition(props)
@@ -109,7 +108,7 @@ func (s ContainerSpec) properties() (*jsondoc.Object, error) {
 		s.ID, stringList(key), kind, version, s.included(), s.excluded())
 	props, err := jsondoc.ParseObject([]byte(text))
 	if err != nil {
-		return nil, fmt.Errorf("cosmosdb: the container %q: %w", s.ID, err)
+		return nil, fmt.Errorf("cosmosdb: invalid container %q: %w", s.ID, err)
 	}
 	if s.DefaultTTL != 0 {
 		props.Set("defaultTtl", float64(s.DefaultTTL))
@@ -122,7 +121,7 @@ func (s ContainerSpec) properties() (*jsondoc.Object, error) {
 		}
 		unique, err := jsondoc.Parse([]byte(`{"uniqueKeys":[` + strings.Join(keys, ",") + `]}`))
 		if err != nil {
-			return nil, fmt.Errorf("cosmosdb: the unique keys of %q: %w", s.ID, err)
+			return nil, fmt.Errorf("cosmosdb: invalid unique keys in %q: %w", s.ID, err)
 		}
 		props.Set("uniqueKeyPolicy", unique)
 	}
@@ -130,7 +129,7 @@ func (s ContainerSpec) properties() (*jsondoc.Object, error) {
 	for name, text := range s.Members {
 		v, err := jsondoc.Parse([]byte(text))
 		if err != nil {
-			return nil, fmt.Errorf("cosmosdb: the member %s of %q: %w", name, s.ID, err)
+			return nil, fmt.Errorf("cosmosdb: invalid member %s in %q: %w", name, s.ID, err)
 		}
 		props.Set(name, v)
 	}
@@ -160,9 +159,8 @@ func stringList(list []string) string {
 	return jsondoc.String(values)
 }
 
-// Seed stores a document, or replaces it, as if a client had, but without faults. The history notes
-// it. The partition key is taken from the document. It fails when the service would refuse the
-// document.
+// Seed upserts a document, bypassing the fault plan, and records it in the history. The partition
+// key comes from the document. It returns an error if Azure would reject the document.
 func (a *Account) Seed(databaseID, containerID, text string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -174,12 +172,12 @@ func (a *Account) Seed(databaseID, containerID, text string) error {
 
 	d := readDocument([]byte(text))
 	if d.err != nil {
-		return fmt.Errorf("cosmosdb: the seeded document: %w", d.err)
+		return fmt.Errorf("cosmosdb: seed document: %w", d.err)
 	}
 
 	t := a.begin(c, c.def.keyOf(d.object), time.Now())
 	if r := t.apply(operation{kind: "Upsert", doc: d}); r.status >= 400 {
-		return fmt.Errorf("cosmosdb: the seeded document: %d: %s", r.status, r.message)
+		return fmt.Errorf("cosmosdb: seed document: %d: %s", r.status, r.message)
 	}
 
 	t.commit()
@@ -194,8 +192,8 @@ func (a *Account) Seed(databaseID, containerID, text string) error {
 	return nil
 }
 
-// Documents returns the documents of a container that exist now, in order of creation. It sees what
-// the primary has, whatever the lag, and returns nothing for a container that does not exist.
+// Documents returns a container's current documents in creation order, ignoring replica lag. It
+// returns nil if the container does not exist.
 func (a *Account) Documents(databaseID, containerID string) []Document {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -214,7 +212,7 @@ func (a *Account) Documents(databaseID, containerID string) []Document {
 func (a *Account) visible(c *container, w view) []*version {
 	var list []*version
 	for _, head := range c.documents {
-		if v := a.see(c, head, w); v != nil {
+		if v := a.visibleVersion(c, head, w); v != nil {
 			list = append(list, v)
 		}
 	}
@@ -222,8 +220,7 @@ func (a *Account) visible(c *container, w view) []*version {
 	return list
 }
 
-// Document returns the oldest document with an id, in whatever partition, and reports whether there
-// is one.
+// Document returns the oldest document with the given ID in any partition, and whether it exists.
 func (a *Account) Document(databaseID, containerID, id string) (Document, bool) {
 	for _, d := range a.Documents(databaseID, containerID) {
 		if d.ID == id {
@@ -238,8 +235,8 @@ func (a *Account) Count(databaseID, containerID string) int {
 	return len(a.Documents(databaseID, containerID))
 }
 
-// DeleteDocument removes every document with an id, in whatever partition, without a request, and
-// returns how many.
+// DeleteDocument directly deletes the documents with the given ID in all partitions and returns
+// their number.
 func (a *Account) DeleteDocument(databaseID, containerID, id string) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -275,8 +272,7 @@ func (a *Account) DeleteDocument(databaseID, containerID, id string) int {
 	return n
 }
 
-// Purge removes the documents that have expired, as the service does in the background, and returns
-// how many.
+// Purge removes expired documents, as Azure does in the background, and returns their number.
 func (a *Account) Purge() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -286,7 +282,7 @@ func (a *Account) Purge() int {
 		for _, c := range d.containers {
 			for _, v := range c.documents {
 				if !v.deleted && c.def.expired(v, now) {
-					a.noteExpiry(c, v)
+					a.recordExpiry(c, v)
 					t := a.begin(c, v.key, now)
 					t.remove(v)
 					t.commit()

@@ -14,8 +14,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 )
 
-func TestAStaleETagChangesNothing(t *testing.T) {
-	b := newBench(t, setup{})
+func TestWrite_RejectsStaleETag(t *testing.T) {
+	b := newFixture(t, setup{})
 	b.create(t, "a", `{"id":"a","n":1}`)
 	pk := azcosmos.NewPartitionKeyString("a")
 	first, err := b.read(t.Context(), "a", nil)
@@ -58,7 +58,7 @@ func TestAStaleETagChangesNothing(t *testing.T) {
 	requireStatus(t, err, http.StatusNotFound, 0)
 }
 
-func TestDocumentsThatAreRefused(t *testing.T) {
+func TestCreate_RejectsInvalidDocuments(t *testing.T) {
 	nested := func(n int) string {
 		return `{"id":"a","x":` + strings.Repeat(`{"a":`, n) + "1" + strings.Repeat("}", n) + "}"
 	}
@@ -66,18 +66,18 @@ func TestDocumentsThatAreRefused(t *testing.T) {
 		name, key, document string
 		status, substatus   int
 	}{
-		{"no JSON", "a", `{"id":"a"`, 400, 0},
+		{"invalid JSON", "a", `{"id":"a"`, 400, 0},
 		{"an array", "a", `["a"]`, 400, 0},
 		{"no id", "a", `{"x":1}`, 400, 0},
 		{"an empty id", "a", `{"id":""}`, 400, 0},
 		{"an id that is a number", "a", `{"id":1}`, 400, 0},
 		{"an id of 1024 bytes", strings.Repeat("a", 1024), `{"id":"` + strings.Repeat("a", 1024) + `"}`, 400, 0},
-		{"a partition key that is not the document's", "b", `{"id":"a"}`, 400, 1001},
+		{"mismatched partition key", "b", `{"id":"a"}`, 400, 1001},
 		{"a partition key above 2048 bytes", strings.Repeat("a", 2049), `{"id":"` + strings.Repeat("a", 2049) + `"}`, 400, 0},
 		{"129 levels", "a", nested(128), 400, 0},
 		{"more than 2 MB", "a", `{"id":"a","x":"` + strings.Repeat("x", 2<<20) + `"}`, 413, 0},
 		{"far more than 2 MB", "a", `{"id":"a","x":"` + strings.Repeat("x", 9<<20) + `"}`, 413, 0},
-		{"a number that no double holds", "a", `{"id":"a","x":1e999}`, 400, 0},
+		{"number out of range", "a", `{"id":"a","x":1e999}`, 400, 0},
 		{"not UTF-8", "a", "{\"id\":\"a\",\"x\":\"\xff\"}", 400, 0},
 		{"a time to live of zero", "a", `{"id":"a","ttl":0}`, 400, 0},
 		{"a time to live of null", "a", `{"id":"a","ttl":null}`, 400, 0},
@@ -85,7 +85,7 @@ func TestDocumentsThatAreRefused(t *testing.T) {
 		{"a time to live above 31 bits", "a", `{"id":"a","ttl":2147483648}`, 400, 0},
 	}
 
-	b := newBench(t, setup{})
+	b := newFixture(t, setup{})
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(tt.key), []byte(tt.document), nil)
@@ -101,20 +101,20 @@ func TestDocumentsThatAreRefused(t *testing.T) {
 	requireStatus(t, err, http.StatusBadRequest, 1001)
 }
 
-func TestAPartitionKeyMustFitTheContainer(t *testing.T) {
-	b := newBench(t, setup{})
+func TestCreate_RejectsInvalidPartitionKey(t *testing.T) {
+	b := newFixture(t, setup{})
 	_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKey(), []byte(`{"id":"a"}`), nil)
 	requireStatus(t, err, http.StatusBadRequest, 0)
 	_, err = b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a").AppendString("b"), []byte(`{"id":"a"}`), nil)
 	requireStatus(t, err, http.StatusBadRequest, 1001)
-	for _, unspeakable := range []string{"\U0001f600", "a\x01b", "a\x7f"} {
-		_, err = b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(unspeakable), fmt.Appendf(nil, `{"id":%q}`, "x"), nil)
+	for _, unencodable := range []string{"\U0001f600", "a\x01b", "a\x7f"} {
+		_, err = b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(unencodable), fmt.Appendf(nil, `{"id":%q}`, "x"), nil)
 		requireStatus(t, err, http.StatusBadRequest, 0)
 	}
 }
 
-func TestAMissingContainerIsNotAMissingDocument(t *testing.T) {
-	b := newBench(t, setup{})
+func TestNotFound_DistinguishesMissingContainer(t *testing.T) {
+	b := newFixture(t, setup{})
 	missing, err := b.client.NewContainer("shop", "nowhere")
 	require.NoError(t, err)
 	_, err = missing.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"), []byte(`{"id":"a"}`), nil)
@@ -125,7 +125,7 @@ func TestAMissingContainerIsNotAMissingDocument(t *testing.T) {
 	requireStatus(t, err, http.StatusNotFound, 0)
 }
 
-func TestIdsThatTheRoutingGatewayCannotAddress(t *testing.T) {
+func TestGateway_UnaddressableIDs(t *testing.T) {
 	tests := []struct {
 		id     string
 		status int // of a point read after the create
@@ -137,10 +137,10 @@ func TestIdsThatTheRoutingGatewayCannotAddress(t *testing.T) {
 		{"100%", 200}, {".", 401}, {"..", 401},
 	}
 
-	b := newBench(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}}})
+	b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}}})
 	pk := azcosmos.NewPartitionKeyString("p")
 	for _, tt := range tests {
-		t.Run(fmt.Sprintf("%.20q answers %d", tt.id, tt.status), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%.20q returns %d", tt.id, tt.status), func(t *testing.T) {
 			_, err := b.container.CreateItem(t.Context(), pk, fmt.Appendf(nil, `{"id":%s,"pk":"p"}`, quote(tt.id)), nil)
 			require.NoError(t, err)
 			_, stored := b.account.Document("shop", "orders", tt.id)
@@ -153,7 +153,7 @@ func TestIdsThatTheRoutingGatewayCannotAddress(t *testing.T) {
 			}
 
 			require.Error(t, err)
-			re, ok := errorsAs(err)
+			re, ok := responseError(err)
 			require.True(t, ok)
 			require.Equal(t, tt.status, re.StatusCode)
 		})
@@ -165,17 +165,17 @@ func TestIdsThatTheRoutingGatewayCannotAddress(t *testing.T) {
 	requireStatus(t, err, http.StatusUnauthorized, 0)
 }
 
-func TestALongIdIsAnsweredWithAPage(t *testing.T) {
-	b := newBench(t, setup{})
+func TestGateway_LongIDReturnsHTML(t *testing.T) {
+	b := newFixture(t, setup{})
 	_, err := b.read(t.Context(), strings.Repeat("a", 300), nil)
-	re, ok := errorsAs(err)
+	re, ok := responseError(err)
 	require.True(t, ok)
 	require.Equal(t, http.StatusBadRequest, re.StatusCode)
 	require.Contains(t, re.RawResponse.Header.Get("Content-Type"), "text/html")
 }
 
-func TestUniqueKeysHoldInALogicalPartition(t *testing.T) {
-	b := newBench(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}, UniqueKeys: [][]string{{"/email", "/kind"}}}})
+func TestUniqueKeys_ApplyPerPartition(t *testing.T) {
+	b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}, UniqueKeys: [][]string{{"/email", "/kind"}}}})
 	put := func(pk, document string) error {
 		_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(pk), []byte(document), nil)
 		return err
@@ -193,13 +193,13 @@ func TestUniqueKeysHoldInALogicalPartition(t *testing.T) {
 	_, err = b.container.ReplaceItem(t.Context(), pk, "1", []byte(`{"id":"1","pk":"p","email":"x","kind":1,"more":true}`), nil)
 	require.NoError(t, err)
 
-	// A 409 by a unique key belongs to another id: the read finds nothing.
+	// The unique key conflict was with another ID, so this ID does not exist.
 	_, err = b.container.ReadItem(t.Context(), pk, "4", nil)
 	requireStatus(t, err, http.StatusNotFound, 0)
 }
 
-func TestOneOfManyConcurrentCreatesWins(t *testing.T) {
-	b := newBench(t, setup{})
+func TestCreate_OneConcurrentWriterWins(t *testing.T) {
+	b := newFixture(t, setup{})
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	statuses := map[int]int{}
@@ -207,7 +207,7 @@ func TestOneOfManyConcurrentCreatesWins(t *testing.T) {
 		wg.Go(func() {
 			_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"), fmt.Appendf(nil, `{"id":"a","n":%d}`, i), nil)
 			status := http.StatusCreated
-			if re, ok := errorsAs(err); ok {
+			if re, ok := responseError(err); ok {
 				status = re.StatusCode
 			}
 			mu.Lock()
@@ -221,8 +221,8 @@ func TestOneOfManyConcurrentCreatesWins(t *testing.T) {
 	require.Equal(t, 1, b.account.Count("shop", "orders"))
 }
 
-func TestAPatchAppliesAllStepsOrNone(t *testing.T) {
-	b := newBench(t, setup{})
+func TestPatch_IsAtomic(t *testing.T) {
+	b := newFixture(t, setup{})
 	b.create(t, "a", `{"id":"a","n":1,"list":[1,2],"o":{"x":1},"state":"open"}`)
 	pk := azcosmos.NewPartitionKeyString("a")
 	content := &azcosmos.ItemOptions{EnableContentResponseOnWrite: true}
@@ -249,13 +249,13 @@ func TestAPatchAppliesAllStepsOrNone(t *testing.T) {
 		"a missing parent":                   func(p *azcosmos.PatchOperations) { p.AppendSet("/no/where", 1) },
 		"a replaced member that is missing":  func(p *azcosmos.PatchOperations) { p.AppendReplace("/none", 1) },
 		"a removed member that is missing":   func(p *azcosmos.PatchOperations) { p.AppendRemove("/none") },
-		"an increment of a text":             func(p *azcosmos.PatchOperations) { p.AppendIncrement("/state", 1) },
-		"an element outside the list":        func(p *azcosmos.PatchOperations) { p.AppendReplace("/list/7", 1) },
-		"an element that is no number":       func(p *azcosmos.PatchOperations) { p.AppendSet("/list/x", 1) },
+		"increment of a string":              func(p *azcosmos.PatchOperations) { p.AppendIncrement("/state", 1) },
+		"index out of range":                 func(p *azcosmos.PatchOperations) { p.AppendReplace("/list/7", 1) },
+		"non-numeric index":                  func(p *azcosmos.PatchOperations) { p.AppendSet("/list/x", 1) },
 		"the id":                             func(p *azcosmos.PatchOperations) { p.AppendSet("/id", "b") },
 		"a system property":                  func(p *azcosmos.PatchOperations) { p.AppendSet("/_ts", 1) },
 		"a null value, which azcosmos drops": func(p *azcosmos.PatchOperations) { p.AppendSet("/n", nil) },
-		"a condition that is no query":       func(p *azcosmos.PatchOperations) { p.AppendSet("/n", 1); p.SetCondition("where") },
+		"malformed condition":                func(p *azcosmos.PatchOperations) { p.AppendSet("/n", 1); p.SetCondition("where") },
 		"eleven operations": func(p *azcosmos.PatchOperations) {
 			for range 11 {
 				p.AppendIncrement("/n", 1)
@@ -280,8 +280,8 @@ func TestAPatchAppliesAllStepsOrNone(t *testing.T) {
 	}
 }
 
-func TestUpsertCreatesOrReplaces(t *testing.T) {
-	b := newBench(t, setup{})
+func TestUpsert_CreatesOrReplaces(t *testing.T) {
+	b := newFixture(t, setup{})
 	pk := azcosmos.NewPartitionKeyString("a")
 	resp, err := b.container.UpsertItem(t.Context(), pk, []byte(`{"id":"a","n":1}`), nil)
 	require.NoError(t, err)
@@ -295,8 +295,8 @@ func TestUpsertCreatesOrReplaces(t *testing.T) {
 	require.Equal(t, 1, b.account.Count("shop", "orders"))
 }
 
-func TestSystemPropertiesAreTheServices(t *testing.T) {
-	b := newBench(t, setup{})
+func TestCreate_OverwritesSystemProperties(t *testing.T) {
+	b := newFixture(t, setup{})
 	b.create(t, "a", `{"id":"a","_etag":"mine","_ts":1,"_rid":"mine"}`)
 	d, ok := b.account.Document("shop", "orders", "a")
 	require.True(t, ok)
@@ -305,8 +305,8 @@ func TestSystemPropertiesAreTheServices(t *testing.T) {
 	require.Equal(t, `"a"`, d.Partition)
 }
 
-func TestAConsistencyLevelCanOnlyBeRelaxed(t *testing.T) {
-	b := newBench(t, setup{})
+func TestConsistency_CanOnlyBeRelaxed(t *testing.T) {
+	b := newFixture(t, setup{})
 	b.create(t, "a", `{"id":"a"}`)
 	_, err := b.read(t.Context(), "a", &azcosmos.ItemOptions{ConsistencyLevel: azcosmos.ConsistencyLevelEventual.ToPtr()})
 	require.NoError(t, err)
@@ -314,8 +314,8 @@ func TestAConsistencyLevelCanOnlyBeRelaxed(t *testing.T) {
 	requireStatus(t, err, http.StatusBadRequest, 0)
 }
 
-func TestWhatIsNotImplementedIsRefusedLoudly(t *testing.T) {
-	b := newBench(t, setup{mayMiss: true})
+func TestTriggers_AreUnsupported(t *testing.T) {
+	b := newFixture(t, setup{allowUnsupported: true})
 	_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"), []byte(`{"id":"a"}`),
 		&azcosmos.ItemOptions{PreTriggers: []string{"validate"}})
 	requireStatus(t, err, http.StatusNotImplemented, 0)

@@ -12,7 +12,7 @@ import (
 // readAccount describes the account. Every region has the same address.
 func (a *Account) readAccount(q *request) reply {
 	if q.method != http.MethodGet {
-		return refuse(http.StatusMethodNotAllowed, 0, q.method+" is not allowed on an account")
+		return errorReply(http.StatusMethodNotAllowed, 0, q.method+" is not allowed on an account")
 	}
 
 	host := q.host
@@ -51,18 +51,17 @@ func (a *Account) readAccount(q *request) reply {
 		o.Set("enablePerPartitionFailoverBehavior", true)
 	}
 	o.Set("userConsistencyPolicy", policy)
-	r := answer(http.StatusOK, o)
+	r := resourceReply(http.StatusOK, o)
 	r.charge = 0
 	return r
 }
 
-// serveManagement handles databases, containers and throughput. Does: create, read, replace of
-// containers and offers, delete, the queries of azcosmos. Does not: users, permissions, stored
-// procedures.
+// serveManagement creates, reads, queries and deletes databases and containers, and replaces
+// containers and offers. Users, permissions and stored procedures are not supported.
 func (a *Account) serveManagement(q *request) reply {
 	if q.byToken && (q.method != http.MethodGet && !q.isQuery()) {
-		return refuse(http.StatusForbidden, substatusControlPlaneToken,
-			"a Microsoft Entra ID token gives no right to manage databases and containers")
+		return errorReply(http.StatusForbidden, substatusControlPlaneToken,
+			"a Microsoft Entra ID token cannot be used to manage databases and containers")
 	}
 	r := a.manage(q)
 	if !r.failed() {
@@ -80,28 +79,28 @@ func (a *Account) manage(q *request) reply {
 	case q.resource == databaseFeed && q.method == http.MethodPost:
 		return a.createDatabase(q)
 	case q.resource == databaseResource && q.method == http.MethodGet:
-		return a.onDatabase(q, func(d *database) reply { return answer(http.StatusOK, d.props) })
+		return a.onDatabase(q, func(d *database) reply { return resourceReply(http.StatusOK, d.props) })
 	case q.resource == databaseResource && q.method == http.MethodDelete:
 		return a.onDatabase(q, a.deleteDatabase)
 	case q.resource == containerFeed && q.method == http.MethodPost:
 		return a.onDatabase(q, func(d *database) reply { return a.createContainer(q, d) })
 	case q.resource == containerResource && q.method == http.MethodGet:
-		return a.onContainer(q, func(c *container) reply { return answer(http.StatusOK, c.props) })
+		return a.onContainer(q, func(c *container) reply { return resourceReply(http.StatusOK, c.props) })
 	case q.resource == containerResource && q.method == http.MethodPut:
 		return a.onContainer(q, func(c *container) reply { return a.replaceContainer(q, c) })
 	case q.resource == containerResource && q.method == http.MethodDelete:
 		return a.onContainer(q, a.deleteContainer)
 	default:
-		return a.refuseLocked(q, "this operation on "+q.path)
+		return a.unsupportedLocked(q, "this operation on "+q.path)
 	}
 }
 
 func (a *Account) onDatabase(q *request, f func(*database) reply) reply {
 	d := a.findDatabase(q.database())
 	if d == nil {
-		return refuse(http.StatusNotFound, 0, fmt.Sprintf("the database %q does not exist", q.database()))
+		return errorReply(http.StatusNotFound, 0, fmt.Sprintf("the database %q does not exist", q.database()))
 	}
-	if r := stale(q, d.props); r != nil {
+	if r := checkPreconditions(q, d.props); r != nil {
 		return *r
 	}
 	return f(d)
@@ -114,19 +113,19 @@ func (a *Account) onContainer(q *request, f func(*container) reply) reply {
 		if a.findDatabase(q.database()) == nil {
 			sub = substatusOwnerMissing
 		}
-		return refuse(http.StatusNotFound, sub, fmt.Sprintf("the container %q does not exist", q.entity()))
+		return errorReply(http.StatusNotFound, sub, fmt.Sprintf("the container %q does not exist", q.entity()))
 	}
-	if r := stale(q, c.props); r != nil {
+	if r := checkPreconditions(q, c.props); r != nil {
 		return *r
 	}
 	return f(c)
 }
 
-// stale holds If-Match and If-None-Match against a resource.
-func stale(q *request, props *jsondoc.Object) *reply {
+// checkPreconditions evaluates If-Match and If-None-Match against a resource.
+func checkPreconditions(q *request, props *jsondoc.Object) *reply {
 	etag, _ := props.Text("_etag")
 	if m := q.header.Get("If-Match"); m != "" && m != "*" && m != etag {
-		r := refuse(http.StatusPreconditionFailed, 0, "the resource has another ETag than If-Match")
+		r := errorReply(http.StatusPreconditionFailed, 0, "the resource's ETag does not match If-Match")
 		return &r
 	}
 	if q.method == http.MethodGet && q.header.Get("If-None-Match") == etag {
@@ -141,7 +140,7 @@ func (a *Account) createDatabase(q *request) reply {
 		return *r
 	}
 	if a.findDatabase(id) != nil {
-		return refuse(http.StatusConflict, 0, fmt.Sprintf("the database %q already exists", id))
+		return errorReply(http.StatusConflict, 0, fmt.Sprintf("the database %q already exists", id))
 	}
 
 	o, r := readOffer(q)
@@ -151,7 +150,7 @@ func (a *Account) createDatabase(q *request) reply {
 
 	d := a.addDatabase(props, id)
 	a.attachOffer(&d.offer, o, d.rid, "dbs/"+d.rid+"/")
-	return answer(http.StatusCreated, d.props)
+	return resourceReply(http.StatusCreated, d.props)
 }
 
 func (a *Account) addDatabase(props *jsondoc.Object, id string) *database {
@@ -175,12 +174,12 @@ func (a *Account) createContainer(q *request, d *database) reply {
 		return *r
 	}
 	if a.findContainer(d.id, id) != nil {
-		return refuse(http.StatusConflict, 0, fmt.Sprintf("the container %q already exists", d.id+"/"+id))
+		return errorReply(http.StatusConflict, 0, fmt.Sprintf("the container %q already exists", d.id+"/"+id))
 	}
 
 	def, err := readDefinition(props)
 	if err != nil {
-		return refuse(http.StatusBadRequest, 0, err.Error())
+		return errorReply(http.StatusBadRequest, 0, err.Error())
 	}
 
 	o, r := readOffer(q)
@@ -194,7 +193,7 @@ func (a *Account) createContainer(q *request, d *database) reply {
 	fillDefinition(props)
 	c := a.addContainer(d, props, id, def)
 	a.attachOffer(&c.offer, o, c.rid, "dbs/"+d.rid+"/colls/"+c.rid+"/")
-	return answer(http.StatusCreated, c.props)
+	return resourceReply(http.StatusCreated, c.props)
 }
 
 func (a *Account) addContainer(d *database, props *jsondoc.Object, id string, def definition) *container {
@@ -211,7 +210,7 @@ func (a *Account) addContainer(d *database, props *jsondoc.Object, id string, de
 	return c
 }
 
-// replaceContainer changes what may be changed: not the partition key, and not the unique keys.
+// replaceContainer updates a container. Its ID, partition key and unique keys are immutable.
 func (a *Account) replaceContainer(q *request, c *container) reply {
 	props, id, r := readProperties(q)
 	if r != nil {
@@ -221,19 +220,19 @@ func (a *Account) replaceContainer(q *request, c *container) reply {
 	def, err := readDefinition(props)
 	switch {
 	case err != nil:
-		return refuse(http.StatusBadRequest, 0, err.Error())
+		return errorReply(http.StatusBadRequest, 0, err.Error())
 	case id != c.id:
-		return refuse(http.StatusBadRequest, 0, "the id of a container cannot be changed")
+		return errorReply(http.StatusBadRequest, 0, "the id of a container cannot be changed")
 	case fmt.Sprint(def.keyPaths, def.keyVersion) != fmt.Sprint(c.def.keyPaths, c.def.keyVersion):
-		return refuse(http.StatusBadRequest, 0, "the partition key of a container cannot be changed")
+		return errorReply(http.StatusBadRequest, 0, "the partition key of a container cannot be changed")
 	case fmt.Sprint(def.uniqueKeys) != fmt.Sprint(c.def.uniqueKeys):
-		return refuse(http.StatusBadRequest, 0, "the unique keys of a container cannot be changed")
+		return errorReply(http.StatusBadRequest, 0, "the unique keys of a container cannot be changed")
 	}
 
 	fillDefinition(props)
 	a.stamp(props, c.rid, "dbs/"+c.database.rid+"/colls/"+c.rid+"/")
 	c.props, c.def = props, def
-	return answer(http.StatusOK, c.props)
+	return resourceReply(http.StatusOK, c.props)
 }
 
 func (a *Account) deleteContainer(c *container) reply {
@@ -249,17 +248,16 @@ func (a *Account) stamp(props *jsondoc.Object, rid, self string) {
 	props.Set("_ts", float64(time.Now().Unix()))
 }
 
-// readProperties reads a body that describes a database or a container. Members that the account
-// does not know are kept.
+// readProperties parses a database or container definition, preserving unknown members.
 func readProperties(q *request) (*jsondoc.Object, string, *reply) {
 	props, err := jsondoc.ParseObject(q.body)
 	if err != nil {
-		r := refuse(http.StatusBadRequest, 0, "the body is not valid: "+err.Error())
+		r := errorReply(http.StatusBadRequest, 0, "the body is not valid: "+err.Error())
 		return nil, "", &r
 	}
 	id, ok := props.Text("id")
 	if !ok || id == "" || len(id) > 255 {
-		r := refuse(http.StatusBadRequest, 0, "the resource needs an id, a string of 1 to 255 bytes")
+		r := errorReply(http.StatusBadRequest, 0, "the resource needs an id, a string of 1 to 255 bytes")
 		return nil, "", &r
 	}
 	return props, id, nil

@@ -24,19 +24,19 @@ func (s *seenHeaders) Do(r *policy.Request) (*http.Response, error) {
 	return r.Next()
 }
 
-func TestSeveralWriteRegionsAreAnnounced(t *testing.T) {
+func TestAccount_ReportsMultiWrite(t *testing.T) {
 	for _, multi := range []bool{false, true} {
 		seen := &seenHeaders{}
-		options := once()
+		options := noRetries()
 		options.PerRetryPolicies = []policy.Policy{seen}
-		b := newBench(t, setup{client: options, options: cosmosdb.Options{Regions: []string{"West Europe", "North Europe"}}})
+		b := newFixture(t, setup{client: options, options: cosmosdb.Options{Regions: []string{"West Europe", "North Europe"}}})
 		b.account.SetMultiWrite(multi)
 		b.create(t, "a", `{"id":"a"}`)
 		require.Equal(t, multi, seen.last.Get("x-ms-cosmos-allow-tentative-writes") == "true")
 	}
 }
 
-// accountReply keeps what the account says of itself.
+// accountReply captures the account metadata response.
 type accountReply struct{ body []byte }
 
 func (a *accountReply) Do(r *policy.Request) (*http.Response, error) {
@@ -48,14 +48,14 @@ func (a *accountReply) Do(r *policy.Request) (*http.Response, error) {
 	return resp, err
 }
 
-func TestTheAccountDescribesItself(t *testing.T) {
+func TestAccount_ReturnsMetadata(t *testing.T) {
 	reply := &accountReply{}
-	options := once()
+	options := noRetries()
 	options.PerRetryPolicies = []policy.Policy{reply}
-	b := newBench(t, setup{client: options, options: cosmosdb.Options{Name: "mine"}})
+	b := newFixture(t, setup{client: options, options: cosmosdb.Options{Name: "mine"}})
 	b.account.SetRegions("Here", "There")
 	b.create(t, "a", `{"id":"a"}`)
-	var said struct {
+	var metadata struct {
 		ID                           string
 		WritableLocations            []struct{ Name, DatabaseAccountEndpoint string }
 		ReadableLocations            []struct{ Name, DatabaseAccountEndpoint string }
@@ -63,21 +63,21 @@ func TestTheAccountDescribesItself(t *testing.T) {
 		UserConsistencyPolicy        struct{ DefaultConsistencyLevel string }
 	}
 
-	require.NoError(t, unmarshal(reply.body, &said))
-	require.Equal(t, "mine", said.ID)
-	require.Len(t, said.WritableLocations, 1)
-	require.Len(t, said.ReadableLocations, 2)
-	require.Equal(t, "There", said.ReadableLocations[1].Name)
-	require.Equal(t, endpoint(t), said.WritableLocations[0].DatabaseAccountEndpoint)
-	require.Equal(t, "Session", said.UserConsistencyPolicy.DefaultConsistencyLevel)
+	require.NoError(t, unmarshal(reply.body, &metadata))
+	require.Equal(t, "mine", metadata.ID)
+	require.Len(t, metadata.WritableLocations, 1)
+	require.Len(t, metadata.ReadableLocations, 2)
+	require.Equal(t, "There", metadata.ReadableLocations[1].Name)
+	require.Equal(t, endpoint(t), metadata.WritableLocations[0].DatabaseAccountEndpoint)
+	require.Equal(t, "Session", metadata.UserConsistencyPolicy.DefaultConsistencyLevel)
 }
 
-func TestContainersKeepWhatTheyAreGiven(t *testing.T) {
-	b := newBench(t, setup{})
+func TestContainer_RoundTripsProperties(t *testing.T) {
+	b := newFixture(t, setup{})
 	db, err := b.client.NewDatabase("shop")
 	require.NoError(t, err)
 	ttl := int32(-1)
-	made, err := db.CreateContainer(t.Context(), azcosmos.ContainerProperties{
+	created, err := db.CreateContainer(t.Context(), azcosmos.ContainerProperties{
 		ID:                     "more",
 		PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/pk"}, Version: 2},
 		DefaultTimeToLive:      &ttl,
@@ -89,7 +89,7 @@ func TestContainersKeepWhatTheyAreGiven(t *testing.T) {
 	require.NoError(t, err)
 	read, err := more.Read(t.Context(), nil)
 	require.NoError(t, err)
-	require.Equal(t, made.ContainerProperties, read.ContainerProperties)
+	require.Equal(t, created.ContainerProperties, read.ContainerProperties)
 	require.Equal(t, 2, read.ContainerProperties.PartitionKeyDefinition.Version)
 	require.Equal(t, ttl, *read.ContainerProperties.DefaultTimeToLive)
 	require.Equal(t, "/email", read.ContainerProperties.UniqueKeyPolicy.UniqueKeys[0].Paths[0])
@@ -107,8 +107,8 @@ func TestContainersKeepWhatTheyAreGiven(t *testing.T) {
 	requireStatus(t, err, http.StatusBadRequest, 0)
 }
 
-func TestContainersThatAreRefused(t *testing.T) {
-	b := newBench(t, setup{})
+func TestContainer_RejectsInvalidDefinitions(t *testing.T) {
+	b := newFixture(t, setup{})
 	db, err := b.client.NewDatabase("shop")
 	require.NoError(t, err)
 	ttl, zero := int32(10), int32(0)
@@ -136,9 +136,9 @@ func TestContainersThatAreRefused(t *testing.T) {
 	requireStatus(t, err, http.StatusNotFound, 0)
 }
 
-func TestIndexingNothingMakesCreatesCheaper(t *testing.T) {
+func TestCharge_IsLowerWithoutIndexing(t *testing.T) {
 	charge := func(s cosmosdb.ContainerSpec) float32 {
-		b := newBench(t, setup{spec: s})
+		b := newFixture(t, setup{spec: s})
 		resp, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"), []byte(`{"id":"a","b":1,"c":[1,2,3],"d":{"e":"f"}}`), nil)
 		require.NoError(t, err)
 		return resp.RequestCharge
@@ -147,8 +147,8 @@ func TestIndexingNothingMakesCreatesCheaper(t *testing.T) {
 	require.Greater(t, charge(cosmosdb.ContainerSpec{}), float32(6))
 }
 
-func TestSeedsAndInspection(t *testing.T) {
-	b := newBench(t, setup{})
+func TestAccount_SeedAndInspect(t *testing.T) {
+	b := newFixture(t, setup{})
 	require.NoError(t, b.account.CreateDatabase("other"))
 	require.ErrorContains(t, b.account.CreateDatabase("other"), "already exists")
 	require.ErrorContains(t, b.account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "orders"}), "already exists")
@@ -174,8 +174,8 @@ func TestSeedsAndInspection(t *testing.T) {
 	require.Equal(t, 1, b.countEvents("cosmosdb.delete"))
 }
 
-func TestDatabasesComeAndGo(t *testing.T) {
-	b := newBench(t, setup{})
+func TestDatabase_Lifecycle(t *testing.T) {
+	b := newFixture(t, setup{})
 	tp := azcosmos.NewManualThroughputProperties(500)
 	_, err := b.client.CreateDatabase(t.Context(), azcosmos.DatabaseProperties{ID: "temp"}, &azcosmos.CreateDatabaseOptions{ThroughputProperties: &tp})
 	require.NoError(t, err)
@@ -189,8 +189,8 @@ func TestDatabasesComeAndGo(t *testing.T) {
 	require.NoError(t, err)
 	read, err = temp.ReadThroughput(t.Context(), nil)
 	require.NoError(t, err)
-	most, _ := read.ThroughputProperties.AutoscaleMaxThroughput()
-	require.EqualValues(t, 4000, most)
+	maximum, _ := read.ThroughputProperties.AutoscaleMaxThroughput()
+	require.EqualValues(t, 4000, maximum)
 
 	ids := []string{}
 	for p := b.client.NewQueryDatabasesPager("SELECT * FROM root r", nil); p.More(); {
@@ -215,8 +215,8 @@ func TestDatabasesComeAndGo(t *testing.T) {
 	requireStatus(t, err, http.StatusBadRequest, 0)
 }
 
-func TestAContainerThatIsMadeAgainIsEmpty(t *testing.T) {
-	b := newBench(t, setup{})
+func TestContainer_RecreatedIsEmpty(t *testing.T) {
+	b := newFixture(t, setup{})
 	b.create(t, "a", `{"id":"a"}`)
 	before, err := b.container.Read(t.Context(), nil)
 	require.NoError(t, err)
@@ -232,10 +232,10 @@ func TestAContainerThatIsMadeAgainIsEmpty(t *testing.T) {
 	require.NotEqual(t, before.ContainerProperties.ResourceID, after.ContainerProperties.ResourceID)
 }
 
-func TestTheFirstKeyVersionLooksAtTheBeginningOnly(t *testing.T) {
+func TestPartitionKey_Version1HashesPrefix(t *testing.T) {
 	long := strings.Repeat("k", 101)
 	for version, want := range map[int]int{1: http.StatusConflict, 2: 0} {
-		b := newBench(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}, KeyVersion: version, UniqueKeys: [][]string{{"/email"}}}})
+		b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}, KeyVersion: version, UniqueKeys: [][]string{{"/email"}}}})
 		require.NoError(t, b.account.Seed("shop", "orders", `{"id":"1","pk":"`+long+`A","email":"x"}`))
 		_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(long+"B"), []byte(`{"id":"1","pk":"`+long+`B","email":"x"}`), nil)
 		if want == 0 {

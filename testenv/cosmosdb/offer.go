@@ -8,22 +8,21 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-// defaultThroughput is what a container gets when nobody asks for more, in request units per
-// second.
+// defaultThroughput is a container's default throughput, in RU/s.
 const defaultThroughput = 400
 
-// offer is the throughput of a database or container, as a resource of its own.
+// offer is the resource that holds a database's or container's throughput.
 type offer struct {
 	id    string
 	props *jsondoc.Object
 }
 
-// readOffer reads the throughput that a request asks for, or nil.
+// readOffer returns the requested throughput, or nil.
 func readOffer(q *request) (*jsondoc.Object, *reply) {
 	if s := q.header.Get("x-ms-cosmos-offer-autopilot-settings"); s != "" {
 		settings, err := jsondoc.ParseObject([]byte(s))
 		if err != nil {
-			r := refuse(http.StatusBadRequest, 0, "x-ms-cosmos-offer-autopilot-settings is not a JSON object")
+			r := errorReply(http.StatusBadRequest, 0, "x-ms-cosmos-offer-autopilot-settings is not a JSON object")
 			return nil, &r
 		}
 		content := jsondoc.NewObject()
@@ -41,7 +40,7 @@ func readOffer(q *request) (*jsondoc.Object, *reply) {
 
 	n, err := strconv.Atoi(s)
 	if err != nil {
-		r := refuse(http.StatusBadRequest, 0, "x-ms-offer-throughput is not a number")
+		r := errorReply(http.StatusBadRequest, 0, "x-ms-offer-throughput is not a number")
 		return nil, &r
 	}
 
@@ -49,28 +48,27 @@ func readOffer(q *request) (*jsondoc.Object, *reply) {
 	return content, checkThroughput(content)
 }
 
-// minAutoscale is the least maximum of an autoscale throughput, and its step, in request units per
-// second.
+// minAutoscale is the minimum and the increment of autoscale maxThroughput, in RU/s.
 const minAutoscale = 1000
 
-// checkThroughput refuses values that the service does not take. An autoscale throughput is read
-// back with the tenth of its maximum, from which it scales.
+// checkThroughput rejects values that Azure does not accept. For autoscale, it sets offerThroughput
+// to the lower bound, a tenth of the maximum.
 func checkThroughput(content *jsondoc.Object) *reply {
 	if v, ok := jsondoc.At(content, []string{"offerAutopilotSettings", "maxThroughput"}); ok {
-		most, _ := v.(float64)
-		if n := int(most); n < minAutoscale || n%minAutoscale != 0 || float64(n) != most {
-			r := refuse(http.StatusBadRequest, 0,
-				"the maximum throughput of autoscale must be a multiple of 1000 and at least 1000")
+		maximum, _ := v.(float64)
+		if n := int(maximum); n < minAutoscale || n%minAutoscale != 0 || float64(n) != maximum {
+			r := errorReply(http.StatusBadRequest, 0,
+				"autoscale maxThroughput must be a multiple of 1000 and at least 1000")
 			return &r
 		}
-		content.Set("offerThroughput", most/10)
+		content.Set("offerThroughput", maximum/10)
 		return nil
 	}
 
 	v, _ := content.Get("offerThroughput")
 	f, _ := v.(float64)
 	if n := int(f); n < defaultThroughput || n%100 != 0 || float64(n) != f {
-		r := refuse(http.StatusBadRequest, 0, "the throughput must be a multiple of 100 and at least 400")
+		r := errorReply(http.StatusBadRequest, 0, "the throughput must be a multiple of 100 and at least 400")
 		return &r
 	}
 
@@ -83,7 +81,7 @@ func manualThroughput(n int) *jsondoc.Object {
 	return content
 }
 
-// attachOffer makes the resource for a throughput. It does nothing without one.
+// attachOffer creates an offer, unless content is nil.
 func (a *Account) attachOffer(to **offer, content *jsondoc.Object, ownerRID, ownerSelf string) {
 	if content == nil {
 		return
@@ -106,7 +104,7 @@ func (a *Account) attachOffer(to **offer, content *jsondoc.Object, ownerRID, own
 func (a *Account) serveOffers(q *request) reply {
 	if q.resource == offerFeed {
 		if !q.isQuery() {
-			return a.refuseLocked(q, "this operation on offers")
+			return a.unsupportedLocked(q, "this operation on offers")
 		}
 		return a.queryManagement(q)
 	}
@@ -117,26 +115,26 @@ func (a *Account) serveOffers(q *request) reply {
 		}
 		switch q.method {
 		case http.MethodGet:
-			return answer(http.StatusOK, o.props)
+			return resourceReply(http.StatusOK, o.props)
 		case http.MethodPut:
 			return a.replaceOffer(q, o)
 		}
-		return a.refuseLocked(q, "this operation on an offer")
+		return a.unsupportedLocked(q, "this operation on an offer")
 	}
 
-	return refuse(http.StatusNotFound, 0, "the offer does not exist")
+	return errorReply(http.StatusNotFound, 0, "the offer does not exist")
 }
 
 func (a *Account) replaceOffer(q *request, o *offer) reply {
 	body, err := jsondoc.ParseObject(q.body)
 	if err != nil {
-		return refuse(http.StatusBadRequest, 0, "the offer is not valid: "+err.Error())
+		return errorReply(http.StatusBadRequest, 0, "the offer is not valid: "+err.Error())
 	}
 
 	v, _ := body.Get("content")
 	content, ok := v.(*jsondoc.Object)
 	if !ok {
-		return refuse(http.StatusBadRequest, 0, "the offer has no content")
+		return errorReply(http.StatusBadRequest, 0, "the offer has no content")
 	}
 	if r := checkThroughput(content); r != nil {
 		return *r
@@ -147,7 +145,7 @@ func (a *Account) replaceOffer(q *request, o *offer) reply {
 	props.Set("content", content)
 	a.stamp(props, o.id, self)
 	o.props = props
-	return answer(http.StatusOK, props).with("x-ms-cosmos-min-throughput", strconv.Itoa(defaultThroughput))
+	return resourceReply(http.StatusOK, props).with("x-ms-cosmos-min-throughput", strconv.Itoa(defaultThroughput))
 }
 
 func (a *Account) offers() []*offer {

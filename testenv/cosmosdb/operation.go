@@ -8,31 +8,31 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-// maxItem is the size of the largest document and of the largest request, in bytes.
+// maxItem is the maximum size of a document or request, in bytes.
 const maxItem = 2 << 20
 
-// maxID is the length of the longest document id, in bytes.
+// maxID is the maximum length of a document ID, in bytes.
 const maxID = 1023
 
-// operation is one thing to do with one document, alone or in a batch.
+// operation is a single-document operation, standalone or in a batch.
 type operation struct {
-	kind    string // one of the words of the batch protocol: Create, Upsert, Replace, Patch, Delete, Read
-	id      string // of Replace, Patch, Delete and Read
+	kind    string // batch operationType: Create, Upsert, Replace, Patch, Delete or Read
+	id      string // for Replace, Patch, Delete and Read
 	ifMatch string
-	// ifNoneMatch is of Read, which then answers 304.
+	// ifNoneMatch makes a Read return 304 if it matches.
 	ifNoneMatch string
 	body        []byte
-	doc         document // of Create, Upsert and Replace
-	// key is the text of the partition key, which the operations of a bulk have each for itself.
+	doc         document // for Create, Upsert and Replace
+	// key is the JSON partition key of a bulk operation.
 	key string
 }
 
-// bringsDocument reports whether the body of the operation is a whole document.
-func (op operation) bringsDocument() bool {
+// hasDocument reports whether the operation's body is a complete document.
+func (op operation) hasDocument() bool {
 	return op.kind == "Create" || op.kind == "Upsert" || op.kind == "Replace"
 }
 
-// result is what became of an operation.
+// result is the outcome of one operation.
 type result struct {
 	status    int
 	substatus int
@@ -50,8 +50,7 @@ func badRequest(format string, args ...any) result {
 	return failure(http.StatusBadRequest, 0, 1, format, args...)
 }
 
-// apply carries out one operation within the transaction. After a failed operation the transaction
-// must not be committed.
+// apply executes one operation. If it fails, the transaction must not be committed.
 func (t *transaction) apply(op operation) result {
 	switch op.kind {
 	case "Create":
@@ -72,9 +71,9 @@ func (t *transaction) apply(op operation) result {
 }
 
 func (t *transaction) create(op operation) result {
-	doc, id, refused := t.admit(op.doc)
-	if refused != nil {
-		return *refused
+	doc, id, rejection := t.validate(op.doc)
+	if rejection != nil {
+		return *rejection
 	}
 	if t.live(id) != nil || t.blocked(id) {
 		return failure(http.StatusConflict, 0, chargeConflict,
@@ -83,31 +82,31 @@ func (t *transaction) create(op operation) result {
 	return t.put(id, doc, nil, http.StatusCreated)
 }
 
-// upsert creates or replaces. A condition on a document that does not exist is not looked at; this
-// is how clients describe the service, and was not tried.
+// upsert creates or replaces a document. If-Match is ignored if the document does not exist. This
+// follows the SDKs' description and has not been verified on Azure.
 func (t *transaction) upsert(op operation) result {
-	doc, id, refused := t.admit(op.doc)
-	if refused != nil {
-		return *refused
+	doc, id, rejection := t.validate(op.doc)
+	if rejection != nil {
+		return *rejection
 	}
 	old := t.live(id)
 	if old == nil {
 		return t.put(id, doc, nil, http.StatusCreated)
 	}
-	if refused := matches(op, old); refused != nil {
-		return *refused
+	if rejection := checkIfMatch(op, old); rejection != nil {
+		return *rejection
 	}
 	return t.put(id, doc, old, http.StatusOK)
 }
 
 func (t *transaction) replace(op operation) result {
-	doc, id, refused := t.admit(op.doc)
-	if refused != nil {
-		return *refused
+	doc, id, rejection := t.validate(op.doc)
+	if rejection != nil {
+		return *rejection
 	}
-	old, refused := t.target(op)
-	if refused != nil {
-		return *refused
+	old, rejection := t.target(op)
+	if rejection != nil {
+		return *rejection
 	}
 	if id != op.id {
 		return t.rename(id, doc, old)
@@ -115,8 +114,8 @@ func (t *transaction) replace(op operation) result {
 	return t.put(id, doc, old, http.StatusOK)
 }
 
-// rename is a replace whose document has another id than the request: the service moves the
-// document to that id, unless one has it. Clients of several languages were seen to rely on it.
+// rename handles a replace whose body has a different ID than the request. Azure moves the document
+// to the new ID if it is free, and clients in several languages rely on this.
 func (t *transaction) rename(id string, doc *jsondoc.Object, old *version) result {
 	if t.live(id) != nil || t.blocked(id) {
 		return failure(http.StatusConflict, 0, chargeConflict,
@@ -132,14 +131,14 @@ func (t *transaction) patch(op operation) result {
 		return badRequest("%v", err)
 	}
 
-	old, refused := t.target(op)
-	if refused != nil {
-		return *refused
+	old, rejection := t.target(op)
+	if rejection != nil {
+		return *rejection
 	}
 	if ok, err := p.applies(old.document()); err != nil {
 		return badRequest("%v", err)
 	} else if !ok {
-		return failure(http.StatusPreconditionFailed, 0, chargeConflict, "the condition of the patch is not met")
+		return failure(http.StatusPreconditionFailed, 0, chargeConflict, "the patch condition is not met")
 	}
 
 	doc := old.document().Clone()
@@ -149,18 +148,18 @@ func (t *transaction) patch(op operation) result {
 		}
 	}
 
-	doc, _, refused = t.admit(readDocument(jsondoc.Encode(doc)))
-	if refused != nil {
-		return *refused
+	doc, _, rejection = t.validate(readDocument(jsondoc.Encode(doc)))
+	if rejection != nil {
+		return *rejection
 	}
 
 	return t.put(op.id, doc, old, http.StatusOK)
 }
 
 func (t *transaction) delete(op operation) result {
-	old, refused := t.target(op)
-	if refused != nil {
-		return *refused
+	old, rejection := t.target(op)
+	if rejection != nil {
+		return *rejection
 	}
 	t.remove(old)
 	return result{status: http.StatusNoContent, charge: createCharge(t.container.def, old)}
@@ -181,27 +180,27 @@ func notFound() result {
 	return failure(http.StatusNotFound, 0, chargeFailedRead, "no document has this id in this partition")
 }
 
-// target finds the existing document of an operation and checks its condition.
+// target returns the operation's existing document and checks If-Match.
 func (t *transaction) target(op operation) (*version, *result) {
 	old := t.live(op.id)
 	if old == nil {
 		r := notFound()
 		return nil, &r
 	}
-	return old, matches(op, old)
+	return old, checkIfMatch(op, old)
 }
 
-func matches(op operation, old *version) *result {
+func checkIfMatch(op operation, old *version) *result {
 	if op.ifMatch == "" || op.ifMatch == "*" || op.ifMatch == old.etag {
 		return nil
 	}
-	r := failure(http.StatusPreconditionFailed, 0, chargeConflict, "the document has another ETag than If-Match")
+	r := failure(http.StatusPreconditionFailed, 0, chargeConflict, "the document's ETag does not match If-Match")
 	return &r
 }
 
-// put writes a document unless it breaks a unique key.
+// put writes a document unless it violates a unique key.
 func (t *transaction) put(id string, doc *jsondoc.Object, old *version, status int) result {
-	if t.breaksUniqueKey(id, doc) {
+	if t.violatesUniqueKey(id, doc) {
 		return failure(http.StatusConflict, 0, chargeConflict, "unique index constraint violation")
 	}
 	v := t.write(id, doc, old)
@@ -212,55 +211,55 @@ func (t *transaction) put(id string, doc *jsondoc.Object, old *version, status i
 	return result{status: status, charge: charge, etag: v.etag, body: v.raw}
 }
 
-// admit reads a document and holds it against everything that can be said without looking at other
-// documents.
-func (t *transaction) admit(d document) (*jsondoc.Object, string, *result) {
-	no := func(r result) (*jsondoc.Object, string, *result) { return nil, "", &r }
+// validate applies the checks that do not depend on other documents, and returns the document and
+// its ID.
+func (t *transaction) validate(d document) (*jsondoc.Object, string, *result) {
+	reject := func(r result) (*jsondoc.Object, string, *result) { return nil, "", &r }
 	if d.size > maxItem {
-		return no(failure(http.StatusRequestEntityTooLarge, 0, 1, "%v", d.err))
+		return reject(failure(http.StatusRequestEntityTooLarge, 0, 1, "%v", d.err))
 	}
 
 	doc, err := d.object, d.err
 	if errors.Is(err, jsondoc.ErrTooDeep) {
-		return no(badRequest("the document is nested more than %d levels", jsondoc.MaxDepth))
+		return reject(badRequest("the document is nested more than %d levels", jsondoc.MaxDepth))
 	}
 	if err != nil {
-		return no(badRequest("the document is not valid: %v", err))
+		return reject(badRequest("the document is not valid: %v", err))
 	}
 
 	id, ok := doc.Text("id")
 	if !ok || id == "" || len(id) > maxID {
-		return no(badRequest("the document needs an id, a string of 1 to %d bytes", maxID))
+		return reject(badRequest("the document needs an id, a string of 1 to %d bytes", maxID))
 	}
 	if ttl, ok := doc.Get("ttl"); ok {
 		if _, err := readTTL(ttl); err != nil {
-			return no(badRequest("%v", err))
+			return reject(badRequest("%v", err))
 		}
 	}
 
 	key := t.container.def.keyOf(doc)
 	if key.String() != t.key.String() {
-		return no(
+		return reject(
 			failure(http.StatusBadRequest, substatusKeyMismatch, 1,
-				"the partition key of the request is not that of the document"),
+				"the request's partition key does not match the document"),
 		)
 	}
 	if err := key.checkSize(); err != nil {
-		return no(badRequest("%v", err))
+		return reject(badRequest("%v", err))
 	}
 
 	return doc, id, nil
 }
 
-// breaksUniqueKey reports whether another document of the logical partition has the same values at
-// the paths of a unique key. A missing value counts as null.
-func (t *transaction) breaksUniqueKey(id string, doc *jsondoc.Object) bool {
+// violatesUniqueKey reports whether another document in the logical partition has the same unique
+// key values. A missing value counts as null.
+func (t *transaction) violatesUniqueKey(id string, doc *jsondoc.Object) bool {
 	if len(t.container.def.uniqueKeys) == 0 {
 		return false
 	}
 
 	self := documentID{t.key.String(), id}
-	neighbours := t.neighbours()
+	neighbours := t.partitionDocuments()
 	for _, paths := range t.container.def.uniqueKeys {
 		want := uniqueValue(doc, paths)
 		for _, other := range neighbours {
@@ -273,26 +272,26 @@ func (t *transaction) breaksUniqueKey(id string, doc *jsondoc.Object) bool {
 	return false
 }
 
-// neighbours returns the live documents of the logical partition as the transaction sees them.
-func (t *transaction) neighbours() []*version {
+// partitionDocuments returns the live documents in the logical partition, including pending writes.
+func (t *transaction) partitionDocuments() []*version {
 	def := t.container.def
-	here := def.logicalPartition(t.key)
-	ours := map[string]bool{}
+	partition := def.logicalPartition(t.key)
+	ids := map[string]bool{}
 	var list []*version
 	for id, head := range t.container.documents {
 		switch {
 		case id.partition == t.key.String():
-			ours[id.id] = true
-		case def.logicalPartition(head.key) == here && !head.deleted && !def.expired(head, t.now):
+			ids[id.id] = true
+		case def.logicalPartition(head.key) == partition && !head.deleted && !def.expired(head, t.now):
 			list = append(list, head)
 		}
 	}
 
 	for _, v := range t.pending {
-		ours[v.id] = true
+		ids[v.id] = true
 	}
 
-	for id := range ours {
+	for id := range ids {
 		if v := t.live(id); v != nil {
 			list = append(list, v)
 		}

@@ -11,20 +11,20 @@ import (
 // component is nil, a bool, a float64, a string, or undefined.
 type partitionKey []any
 
-// undefined is the component of a document that has nothing at the partition key path.
+// undefined is the key component of a document with no value at the partition key path.
 type undefined struct{}
 
 // maxKey is the limit of a partition key value in bytes.
 const maxKey = 2048
 
-// hashedBytes is how much of a string version 1 of the hash looks at. Longer values are accepted,
-// by the upstream tests as well; those that begin alike share a logical partition, and with it the
-// unique keys.
+// hashedBytes is the number of string bytes that hash version 1 uses. Longer values are accepted,
+// as the upstream tests expect. Values with the same prefix share a logical partition, and
+// therefore its unique key constraints.
 const hashedBytes = 101
 
-// parsePartitionKey reads the header x-ms-documentdb-partitionkey. ok is false when there is no
-// header. The client's spelling of control characters and of characters above U+FFFF is not JSON,
-// and is refused as by the service.
+// parsePartitionKey parses the x-ms-documentdb-partitionkey header. ok is false if it is absent.
+// The SDK escapes control characters and characters above U+FFFF as invalid JSON, which is rejected
+// as in Azure.
 func parsePartitionKey(header string) (key partitionKey, ok bool, err error) {
 	if header == "" {
 		return nil, false, nil
@@ -37,7 +37,7 @@ func parsePartitionKey(header string) (key partitionKey, ok bool, err error) {
 
 	list, isList := v.([]any)
 	if !isList || len(list) == 0 {
-		return nil, false, errors.New("the partition key header is not a JSON array with components")
+		return nil, false, errors.New("the partition key header is not a non-empty JSON array")
 	}
 
 	for _, c := range list {
@@ -57,7 +57,7 @@ func parsePartitionKey(header string) (key partitionKey, ok bool, err error) {
 	return key, true, nil
 }
 
-// keyOf reads the partition key of a document. An object or array counts as nothing.
+// keyOf returns a document's partition key. Objects and arrays count as undefined.
 func (d definition) keyOf(doc *jsondoc.Object) partitionKey {
 	key := make(partitionKey, len(d.keyPaths))
 	for i, path := range d.keyPaths {
@@ -75,7 +75,7 @@ func (d definition) keyOf(doc *jsondoc.Object) partitionKey {
 	return key
 }
 
-// checkSize holds the key against the limit.
+// checkSize returns an error if the key exceeds maxKey.
 func (k partitionKey) checkSize() error {
 	n := 0
 	for _, c := range k {
@@ -89,7 +89,7 @@ func (k partitionKey) checkSize() error {
 	return nil
 }
 
-// logicalPartition is what the hash of the container sees of a key.
+// logicalPartition returns the part of k that the container's hash version uses.
 func (d definition) logicalPartition(k partitionKey) string {
 	if d.keyVersion != 1 {
 		return k.String()
@@ -119,8 +119,7 @@ func (k partitionKey) value() any {
 	return list
 }
 
-// display returns the key for the history: the JSON of the value itself where there is only one
-// component.
+// display returns the key as JSON for the history, without the array if it has one component.
 func (k partitionKey) display() string {
 	if len(k) == 1 {
 		return jsondoc.String(k.value().([]any)[0])

@@ -11,7 +11,7 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/query"
 )
 
-// maxPatch is how many steps a patch may have.
+// maxPatch is the maximum number of operations in a patch.
 const maxPatch = 10
 
 // patch is a partial update with add, set, replace, remove, incr and move.
@@ -21,15 +21,15 @@ type patch struct {
 }
 
 type patchStep struct {
-	op    string
-	path  []string
-	from  []string // of move
-	value any
-	given bool // the step has a value
+	op       string
+	path     []string
+	from     []string // for move
+	value    any
+	hasValue bool
 }
 
-// readPatch reads the body of a patch: an object with operations and perhaps a condition, or the
-// operations alone, as the JavaScript client sends them.
+// readPatch parses a patch: an object with operations and an optional condition, or a bare array of
+// operations, as the JavaScript SDK sends.
 func readPatch(body []byte) (patch, error) {
 	v, err := jsondoc.Parse(body)
 	if err != nil {
@@ -44,7 +44,7 @@ func readPatch(body []byte) (patch, error) {
 
 	steps, ok := v.([]any)
 	if !ok || len(steps) == 0 || len(steps) > maxPatch {
-		return patch{}, fmt.Errorf("a patch has 1 to %d operations", maxPatch)
+		return patch{}, fmt.Errorf("a patch must have 1 to %d operations", maxPatch)
 	}
 
 	for _, s := range steps {
@@ -61,7 +61,7 @@ func readPatch(body []byte) (patch, error) {
 func readPatchStep(v any) (patchStep, error) {
 	o, ok := v.(*jsondoc.Object)
 	if !ok {
-		return patchStep{}, errors.New("an operation of the patch is not an object")
+		return patchStep{}, errors.New("a patch operation is not an object")
 	}
 
 	s := patchStep{}
@@ -76,9 +76,9 @@ func readPatchStep(v any) (patchStep, error) {
 		return s, err
 	}
 
-	s.value, s.given = o.Get("value")
-	if !s.given && s.op != "remove" {
-		return patchStep{}, fmt.Errorf("the operation %s of the patch has no value", s.op)
+	s.value, s.hasValue = o.Get("value")
+	if !s.hasValue && s.op != "remove" {
+		return patchStep{}, fmt.Errorf("patch operation %s has no value", s.op)
 	}
 
 	return s, nil
@@ -87,14 +87,14 @@ func readPatchStep(v any) (patchStep, error) {
 func readPatchPath(o *jsondoc.Object, member string) ([]string, error) {
 	text, _ := o.Text(member)
 	if !strings.HasPrefix(text, "/") || len(text) < 2 {
-		return nil, fmt.Errorf("the path %q of the patch does not begin with a slash and a name", text)
+		return nil, fmt.Errorf("patch path %q must start with a slash and a name", text)
 	}
 	var path []string
 	for _, name := range strings.Split(text[1:], "/") {
 		path = append(path, strings.NewReplacer("~1", "/", "~0", "~").Replace(name))
 	}
 	if len(path) == 1 && slices.Contains(systemProperties, path[0]) || path[0] == "id" {
-		return nil, fmt.Errorf("the path %q of the patch cannot be changed", text)
+		return nil, fmt.Errorf("patch path %q is read-only", text)
 	}
 	return path, nil
 }
@@ -125,7 +125,7 @@ func (s patchStep) apply(doc *jsondoc.Object) error {
 
 	o, isObject := parent.(*jsondoc.Object)
 	if !ok || !isObject {
-		return fmt.Errorf("the patch goes to %s, whose parent does not exist", s.where())
+		return fmt.Errorf("the parent of patch path %s does not exist", s.where())
 	}
 
 	name := s.path[len(s.path)-1]
@@ -155,8 +155,8 @@ func (s patchStep) apply(doc *jsondoc.Object) error {
 	return nil
 }
 
-// move takes a value from one place to another, over whatever the place holds. Within an array that
-// is an insertion, as in the documentation of the service.
+// move moves a value, overwriting the destination. In an array it inserts instead, as Azure
+// documents.
 func (s patchStep) move(doc *jsondoc.Object) error {
 	value, ok := jsondoc.At(doc, s.from)
 	if !ok {
@@ -201,8 +201,8 @@ func (s patchStep) increment(old any, exists bool) (any, error) {
 	return n + by, nil
 }
 
-// listParent returns the list whose element the path names, if it names one. Lists inside lists are
-// not reached.
+// listParent returns the array that contains the path's element, if any. Nested arrays are not
+// supported.
 func (s patchStep) listParent(doc *jsondoc.Object) ([]any, bool) {
 	v, _ := jsondoc.At(doc, s.path[:len(s.path)-1])
 	list, ok := v.([]any)
@@ -215,7 +215,7 @@ func (s patchStep) applyToList(doc *jsondoc.Object, list []any) error {
 	if last != "-" {
 		var err error
 		if i, err = strconv.Atoi(last); err != nil {
-			return fmt.Errorf("the patch goes to %s, which is no element of the array", s.where())
+			return fmt.Errorf("patch path %s is not an array index", s.where())
 		}
 	}
 
@@ -238,7 +238,7 @@ func (s patchStep) applyToList(doc *jsondoc.Object, list []any) error {
 		list = slices.Clone(list)
 		list[i] = sum
 	default:
-		return fmt.Errorf("the patch goes to %s, which is outside the array", s.where())
+		return fmt.Errorf("patch path %s is out of range", s.where())
 	}
 
 	owner, _ := jsondoc.At(doc, s.path[:len(s.path)-2])

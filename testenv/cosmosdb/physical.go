@@ -93,7 +93,7 @@ func (c *container) routeQuery(q *request, key partitionKey, single bool) (query
 	if id, position, found := strings.Cut(route.position, ":"); found {
 		i, ok := p.index(id)
 		if !ok {
-			return route, new(refuse(http.StatusBadRequest, 0, "the continuation token has an unknown key range"))
+			return route, new(errorReply(http.StatusBadRequest, 0, "the continuation token has an unknown key range"))
 		}
 		route.partition, route.position = i, position
 	}
@@ -102,13 +102,13 @@ func (c *container) routeQuery(q *request, key partitionKey, single bool) (query
 	case addressed:
 		route.partition, route.keys = i, p.bounds(i)
 	case len(key) == len(c.def.keyPaths):
-		route.partition = sort.Search(p.splits, func(i int) bool { return c.def.effective(key) < p.bounds(i).max })
+		route.partition = sort.Search(p.splits, func(i int) bool { return c.def.effectiveKey(key) < p.bounds(i).max })
 	case !single:
 		route.keys, route.more = p.bounds(route.partition), route.partition < p.splits
 	}
 
 	if slices.Contains(p.throttled, route.partition) {
-		r := refuse(http.StatusTooManyRequests, substatusThrottled, "the request rate of this partition is too large")
+		r := errorReply(http.StatusTooManyRequests, substatusThrottled, "the request rate of this partition is too large")
 		return route, new(r.with("x-ms-retry-after-ms", "100"))
 	}
 

@@ -2,9 +2,9 @@ package cosmosdb
 
 import "github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 
-// planOf is the plan of a query in the form that the clients read (PartitionedQueryExecutionInfo).
-// All keys are in the one range that a container has.
-func planOf(s ask) *jsondoc.Object {
+// planOf returns the query plan in the SDKs' PartitionedQueryExecutionInfo format. Its query range
+// always covers all keys.
+func planOf(s querySpec) *jsondoc.Object {
 	p := s.query.Plan()
 	info := jsondoc.NewObject()
 	info.Set("distinctType", "None")
@@ -44,7 +44,7 @@ func planOf(s ask) *jsondoc.Object {
 	return plan
 }
 
-// listOf is a list of one text, or an empty one.
+// listOf returns a list containing text, or an empty list if text is empty.
 func listOf(text string) []any {
 	if text == "" {
 		return []any{}

@@ -18,34 +18,34 @@ import (
 // maxPage is the size at which a page of results ends, in bytes.
 const maxPage = 4 << 20
 
-// ask is a query with its parameters.
-type ask struct {
+// querySpec is a query with its parameters.
+type querySpec struct {
 	text   string
 	query  *query.Query
 	params map[string]any
 }
 
-// readAsk reads the body of a query. The error is the refusal.
-func (a *Account) readAsk(q *request) (ask, *reply) {
+// readQuerySpec parses a query request, or returns an error response.
+func (a *Account) readQuerySpec(q *request) (querySpec, *reply) {
 	if q.method == http.MethodGet {
 		parsed, _ := query.Parse("SELECT * FROM c")
-		return ask{query: parsed}, nil
+		return querySpec{query: parsed}, nil
 	}
 
-	no := func(r reply) (ask, *reply) { return ask{}, &r }
+	reject := func(r reply) (querySpec, *reply) { return querySpec{}, &r }
 	body, err := jsondoc.ParseObject(q.body)
 	if err != nil {
-		return no(refuse(http.StatusBadRequest, 0, "the body of the query is not valid: "+err.Error()))
+		return reject(errorReply(http.StatusBadRequest, 0, "invalid query body: "+err.Error()))
 	}
 
-	s := ask{params: map[string]any{}}
+	s := querySpec{params: map[string]any{}}
 	s.text, _ = body.Text("query")
 	list, _ := body.Get("parameters")
 	params, _ := list.([]any)
 	for _, p := range params {
 		o, ok := p.(*jsondoc.Object)
 		if !ok {
-			return no(refuse(http.StatusBadRequest, 0, "a parameter of the query is not an object"))
+			return reject(errorReply(http.StatusBadRequest, 0, "a query parameter is not an object"))
 		}
 		name, _ := o.Text("name")
 		s.params[name], _ = o.Get("value")
@@ -53,27 +53,27 @@ func (a *Account) readAsk(q *request) (ask, *reply) {
 
 	if s.query, err = query.Parse(s.text); err != nil {
 		if u, ok := errors.AsType[*query.Unsupported](err); ok {
-			return no(a.refuseLocked(q, u.Feature+" in a query"))
+			return reject(a.unsupportedLocked(q, u.Feature+" in a query"))
 		}
-		return no(refuse(http.StatusBadRequest, 0, err.Error()))
+		return reject(errorReply(http.StatusBadRequest, 0, err.Error()))
 	}
 
 	return s, nil
 }
 
-// queryDocuments answers a query, or lists all documents, page by page. Like the service's gateway
-// it refuses a query over several partitions when that needs more than joining their results:
-// order, counts, windows.
+// queryDocuments returns one page of a query or document listing. Like Azure's gateway, it rejects
+// cross-partition queries whose results cannot simply be concatenated: ORDER BY, COUNT, TOP, OFFSET
+// and LIMIT.
 func (a *Account) queryDocuments(q *request, c *container, key partitionKey) reply {
-	s, refused := a.readAsk(q)
-	if refused != nil {
-		return *refused
+	s, rejection := a.readQuerySpec(q)
+	if rejection != nil {
+		return *rejection
 	}
 	if q.flag(headerQueryPlan) {
 		return reply{status: http.StatusOK, body: jsondoc.Encode(planOf(s)), charge: chargeQuery}
 	}
 	if len(key) > len(c.def.keyPaths) {
-		return refuse(http.StatusBadRequest, substatusKeyMismatch,
+		return errorReply(http.StatusBadRequest, substatusKeyMismatch,
 			"the partition key has more components than the container")
 	}
 
@@ -81,29 +81,29 @@ func (a *Account) queryDocuments(q *request, c *container, key partitionKey) rep
 	if _, pinned := s.query.Pinned(c.def.keyPaths, s.params); pinned {
 		single = true
 	}
-	if refused := crossPartition(q, s, single); refused != nil {
-		return *refused
+	if rejection := checkCrossPartition(q, s, single); rejection != nil {
+		return *rejection
 	}
 
-	within, refused := a.readKeyRange(q, c.def)
-	if refused != nil {
-		return *refused
+	within, rejection := a.readKeyRange(q, c.def)
+	if rejection != nil {
+		return *rejection
 	}
 
-	route, refused := c.routeQuery(q, key, single)
-	if refused != nil {
-		return *refused
+	route, rejection := c.routeQuery(q, key, single)
+	if rejection != nil {
+		return *rejection
 	}
 
-	w := a.look(q, c, nil, time.Now())
-	if w.lost != nil {
-		return *w.lost
+	w := a.selectReplica(q, c, nil, time.Now())
+	if w.failure != nil {
+		return *w.failure
 	}
 
 	var found []*version
 	examined := 0
 	for _, v := range a.visible(c, w) {
-		if v.key.hasPrefix(key) && c.def.inside(v.key, within) && c.def.inside(v.key, route.keys) {
+		if v.key.hasPrefix(key) && c.def.inRange(v.key, within) && c.def.inRange(v.key, route.keys) {
 			examined++
 			if s.query.Matches(v.document(), s.params) {
 				found = append(found, v)
@@ -111,7 +111,7 @@ func (a *Account) queryDocuments(q *request, c *container, key partitionKey) rep
 		}
 	}
 
-	if s.served(c.def) {
+	if s.usesIndex(c.def) {
 		examined = len(found)
 	}
 	if s.query.Ordered() {
@@ -124,32 +124,32 @@ func (a *Account) queryDocuments(q *request, c *container, key partitionKey) rep
 	return r
 }
 
-// served reports whether an index finds what a query asks for.
-func (s ask) served(d definition) bool {
-	return slices.ContainsFunc(d.searched, func(path []string) bool {
+// usesIndex reports whether the query has an equality filter on an indexed path.
+func (s querySpec) usesIndex(d definition) bool {
+	return slices.ContainsFunc(d.includedPaths, func(path []string) bool {
 		_, pinned := s.query.Pinned([][]string{path}, s.params)
 		return pinned
 	})
 }
 
-// crossPartition refuses a query over several partitions that the client did not allow, or that the
-// gateway cannot answer.
-func crossPartition(q *request, s ask, single bool) *reply {
+// checkCrossPartition rejects a cross-partition query that the client did not enable or the gateway
+// cannot serve.
+func checkCrossPartition(q *request, s querySpec, single bool) *reply {
 	if single || q.method == http.MethodGet || q.header.Get(headerRangeID) != "" {
 		return nil
 	}
 	if !q.flag("x-ms-documentdb-query-enablecrosspartition") {
-		r := refuse(http.StatusBadRequest, 0,
+		r := errorReply(http.StatusBadRequest, 0,
 			"cross partition query is required but disabled; set x-ms-documentdb-query-enablecrosspartition or "+
 				"a partition key")
 		return &r
 	}
 	if s.query.Ordered() || s.query.Counts() || s.query.Windowed() {
-		r := refuseWith(
+		r := errorReplyWith(
 			http.StatusBadRequest,
 			substatusNotServable,
 			"the provided cross partition query can not be directly served by the gateway; "+
-				"give a partition key, or leave out ORDER BY, aggregates, TOP, OFFSET and LIMIT",
+				"specify a partition key, or remove ORDER BY, aggregates, TOP, OFFSET and LIMIT",
 			"additionalErrorInfo",
 			jsondoc.String(planOf(s)),
 		)
@@ -159,13 +159,13 @@ func crossPartition(q *request, s ask, single bool) *reply {
 	return nil
 }
 
-// page cuts one page out of the results. A query over several partitions learns only by asking
-// again that a full page was the last.
-func page(q *request, c *container, s ask, found []*version, single bool, route queryRoute) reply {
+// page returns one page of results. A full page of a cross-partition query always has a
+// continuation token, even if it is the last.
+func page(q *request, c *container, s querySpec, found []*version, single bool, route queryRoute) reply {
 	tag := queryTag(q, s)
 	from, ok := position(route.position, tag)
 	if !ok {
-		return refuse(http.StatusBadRequest, 0, "the continuation token does not belong to this query")
+		return errorReply(http.StatusBadRequest, 0, "the continuation token does not belong to this query")
 	}
 
 	var list []any
@@ -201,9 +201,10 @@ func page(q *request, c *container, s ask, found []*version, single bool, route 
 	return withMetrics(q, r, len(found), len(list))
 }
 
-// project returns the results and, for each, the position after which it stands: that of its
-// document in order of creation where the results come in that order, else its place in the list.
-func project(s ask, found []*version) (results []any, ends []int64) {
+// project returns the results and the continuation position after each. A position is the
+// document's creation number if the results are in creation order, and otherwise its place in the
+// list.
+func project(s querySpec, found []*version) (results []any, ends []int64) {
 	inOrder := !s.query.Ordered() && !s.query.Windowed() && !s.query.Counts()
 	for _, v := range found {
 		if p, ok := s.query.Project(v.document(), s.params); ok {
@@ -233,7 +234,7 @@ func project(s ask, found []*version) (results []any, ends []int64) {
 }
 
 // queryTag identifies a query, so that a continuation token is not used for another.
-func queryTag(q *request, s ask) string {
+func queryTag(q *request, s querySpec) string {
 	h := fnv.New64a()
 	h.Write([]byte(q.path + "\x00" + s.text + "\x00" + q.header.Get(keyHeader)))
 	return strconv.FormatUint(h.Sum64(), 16)
@@ -243,7 +244,7 @@ func token(tag string, at int64) string {
 	return base64.StdEncoding.EncodeToString([]byte(tag + "." + strconv.FormatInt(at, 10)))
 }
 
-// position reads a continuation token; no token is the beginning.
+// position parses a continuation token. An empty token is position 0.
 func position(continuation, tag string) (int64, bool) {
 	if continuation == "" {
 		return 0, true
@@ -276,15 +277,14 @@ func withMetrics(q *request, r reply, retrieved, returned int) reply {
 	return r
 }
 
-// queryManagement answers queries over databases, containers and offers, and lists of them, in one
-// page.
+// queryManagement queries or lists databases, containers or offers, in a single page.
 func (a *Account) queryManagement(q *request) reply {
-	s, refused := a.readAsk(q)
-	if refused != nil {
-		return *refused
+	s, rejection := a.readQuerySpec(q)
+	if rejection != nil {
+		return *rejection
 	}
 
-	all, member, rid, missing := a.manageable(q)
+	all, member, rid, missing := a.managementResources(q)
 	if missing != nil {
 		return *missing
 	}
@@ -302,8 +302,8 @@ func (a *Account) queryManagement(q *request) reply {
 	return withMetrics(q, reply{status: http.StatusOK, body: feedBody(rid, member, list)}, len(list), len(list))
 }
 
-// manageable lists what a management query looks at.
-func (a *Account) manageable(q *request) (all []*jsondoc.Object, member, rid string, missing *reply) {
+// managementResources returns the resources that a management query ranges over.
+func (a *Account) managementResources(q *request) (all []*jsondoc.Object, member, rid string, missing *reply) {
 	switch q.resource {
 	case databaseFeed:
 		for _, d := range a.databases {
@@ -319,7 +319,7 @@ func (a *Account) manageable(q *request) (all []*jsondoc.Object, member, rid str
 
 	d := a.findDatabase(q.database())
 	if d == nil {
-		r := refuse(http.StatusNotFound, 0, fmt.Sprintf("the database %q does not exist", q.database()))
+		r := errorReply(http.StatusNotFound, 0, fmt.Sprintf("the database %q does not exist", q.database()))
 		return nil, "", "", &r
 	}
 

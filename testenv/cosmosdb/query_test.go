@@ -13,8 +13,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 )
 
-// query returns all results of a query as texts.
-func (b *bench) query(t *testing.T, text string, pk azcosmos.PartitionKey, options *azcosmos.QueryOptions) []string {
+// query returns all results of a query as JSON strings.
+func (b *fixture) query(t *testing.T, text string, pk azcosmos.PartitionKey, options *azcosmos.QueryOptions) []string {
 	t.Helper()
 	list := []string{}
 	for p := b.container.NewQueryItemsPager(text, pk, options); p.More(); {
@@ -28,14 +28,14 @@ func (b *bench) query(t *testing.T, text string, pk azcosmos.PartitionKey, optio
 	return list
 }
 
-func (b *bench) queryError(t *testing.T, text string, pk azcosmos.PartitionKey) error {
+func (b *fixture) queryError(t *testing.T, text string, pk azcosmos.PartitionKey) error {
 	t.Helper()
 	_, err := b.container.NewQueryItemsPager(text, pk, nil).NextPage(t.Context())
 	return err
 }
 
-func newQueryBench(t *testing.T) *bench {
-	b := newBench(t, setup{spec: byPK})
+func newQueryFixture(t *testing.T) *fixture {
+	b := newFixture(t, setup{spec: byPK})
 	for i := range 9 {
 		for _, pk := range []string{"p", "q"} {
 			require.NoError(t, b.account.Seed("shop", "orders", fmt.Sprintf(`{"id":"%s%d","pk":%q,"n":%d}`, pk, i, pk, 9-i)))
@@ -44,8 +44,8 @@ func newQueryBench(t *testing.T) *bench {
 	return b
 }
 
-func TestQueriesPageThroughOnePartition(t *testing.T) {
-	b := newQueryBench(t)
+func TestQuery_PagesOnePartition(t *testing.T) {
+	b := newQueryFixture(t)
 	p := azcosmos.NewPartitionKeyString("p")
 	require.Equal(t, []string{`"p0"`, `"p1"`, `"p2"`, `"p3"`, `"p4"`, `"p5"`, `"p6"`, `"p7"`, `"p8"`},
 		b.query(t, "SELECT VALUE c.id FROM c", p, &azcosmos.QueryOptions{PageSizeHint: 4}))
@@ -56,8 +56,8 @@ func TestQueriesPageThroughOnePartition(t *testing.T) {
 	require.Equal(t, []string{`9`}, b.query(t, "SELECT VALUE COUNT(1) FROM c", p, nil))
 }
 
-func TestQueriesOverPartitionsAreJoinedOrRefused(t *testing.T) {
-	b := newQueryBench(t)
+func TestQuery_CrossPartition(t *testing.T) {
+	b := newQueryFixture(t)
 	all := azcosmos.NewPartitionKey()
 	require.Len(t, b.query(t, "SELECT * FROM c", all, &azcosmos.QueryOptions{PageSizeHint: 6}), 18)
 	require.Len(t, b.query(t, "SELECT * FROM c WHERE c.pk = 'q' ORDER BY c.n", all, nil), 9)
@@ -66,8 +66,8 @@ func TestQueriesOverPartitionsAreJoinedOrRefused(t *testing.T) {
 	}
 }
 
-func TestQueriesThatAreRefused(t *testing.T) {
-	b := newBench(t, setup{spec: byPK, mayMiss: true})
+func TestQuery_RejectsInvalidRequests(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK, allowUnsupported: true})
 	p := azcosmos.NewPartitionKeyString("p")
 	requireStatus(t, b.queryError(t, "SELEKT * FROM c", p), http.StatusBadRequest, 0)
 	requireStatus(t, b.queryError(t, "SELECT * FROM c JOIN d IN c.lines", p), http.StatusNotImplemented, 0)
@@ -78,8 +78,8 @@ func TestQueriesThatAreRefused(t *testing.T) {
 	requireStatus(t, err, http.StatusBadRequest, 0)
 }
 
-func TestAPageSurvivesChangesBetweenPages(t *testing.T) {
-	b := newQueryBench(t)
+func TestQuery_ContinuationSurvivesDelete(t *testing.T) {
+	b := newQueryFixture(t)
 	p := azcosmos.NewPartitionKeyString("p")
 	pager := b.container.NewQueryItemsPager("SELECT VALUE c.id FROM c", p, &azcosmos.QueryOptions{PageSizeHint: 3})
 	first, err := pager.NextPage(t.Context())
@@ -91,8 +91,8 @@ func TestAPageSurvivesChangesBetweenPages(t *testing.T) {
 	require.Equal(t, `"p3"`, string(second.Items[0]))
 }
 
-func TestReadManyFindsWhatIsThere(t *testing.T) {
-	b := newBench(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/a", "/b"}}})
+func TestReadMany_ReturnsExistingItems(t *testing.T) {
+	b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/a", "/b"}}})
 	require.NoError(t, b.account.Seed("shop", "orders", `{"id":"1","a":"x","b":1}`))
 	require.NoError(t, b.account.Seed("shop", "orders", `{"id":"1","a":"x","b":true}`))
 	key := azcosmos.NewPartitionKeyString("x")
@@ -103,8 +103,8 @@ func TestReadManyFindsWhatIsThere(t *testing.T) {
 	require.Len(t, resp.Items, 2)
 }
 
-func TestTheChangeFeedShowsLatestVersionsInOrder(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestChangeFeed_ReturnsLatestVersions(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	ranges, err := b.container.ReadFeedRanges(t.Context(), nil)
 	require.NoError(t, err)
 	require.Len(t, ranges, 1)
@@ -138,7 +138,7 @@ func TestTheChangeFeedShowsLatestVersionsInOrder(t *testing.T) {
 	require.Equal(t, 1, b.account.DeleteDocument("shop", "orders", "c"))
 
 	ids, _ = feed()
-	require.Equal(t, []string{"b", "a", "d", "e"}, ids, "a batch is not torn apart, a deleted document is not shown")
+	require.Equal(t, []string{"b", "a", "d", "e"}, ids, "batches are not split and deletes are omitted")
 	ids, status = feed()
 	require.Empty(t, ids)
 	require.Equal(t, http.StatusNotModified, status)
@@ -151,9 +151,9 @@ func idOf(t *testing.T, item []byte) string {
 	return d.ID
 }
 
-func TestTheChangeFeedBeginsAtATime(t *testing.T) {
+func TestChangeFeed_StartsAtTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{spec: byPK})
+		b := newFixture(t, setup{spec: byPK})
 		put := func(id string) {
 			_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc(id), nil) })
 			require.NoError(t, err)

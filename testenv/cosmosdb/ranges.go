@@ -13,16 +13,16 @@ const rangeID = "0"
 // rangesETag never changes, since ranges never split here.
 const rangesETag = `"1"`
 
-// readRanges lists the partition key ranges. A client asks again with the ETag until it is answered
+// readRanges lists the partition key ranges. SDKs repeat the request with the ETag until they get
 // 304.
 func (a *Account) readRanges(q *request) reply {
 	c := a.findContainer(q.database(), q.container())
 	switch {
 	case c == nil:
-		return refuse(http.StatusNotFound, substatusOwnerMissing,
+		return errorReply(http.StatusNotFound, substatusOwnerMissing,
 			"the container "+q.entity()+" does not exist; create it first")
 	case q.method != http.MethodGet:
-		return refuse(http.StatusMethodNotAllowed, 0, q.method+" is not allowed on partition key ranges")
+		return errorReply(http.StatusMethodNotAllowed, 0, q.method+" is not allowed on partition key ranges")
 	case q.header.Get("If-None-Match") == rangesETag:
 		return reply{status: http.StatusNotModified, etag: rangesETag, charge: chargeFeed}
 	}

@@ -8,75 +8,72 @@ import (
 	"time"
 )
 
-// consistencyLevels from strong to weak.
+// consistencyLevels is ordered from strongest to weakest.
 var consistencyLevels = []string{"Strong", "BoundedStaleness", "Session", "ConsistentPrefix", "Eventual"}
 
-// Lag describes a replica that is behind the writes. Point reads and queries without a session
-// token are served by it; those with a token find a replica that has what the token asks for.
-// Batches are always served by the primary.
+// Lag describes a lagging replica, which serves point reads and queries that have no session token.
+// By default, requests with a token go to an up-to-date replica. Batches always go to the primary.
 type Lag struct {
 	// By is how long a write takes to reach the replica.
 	By time.Duration
-	// Frozen is a replica that sees nothing of what is written after the call of [Account.SetLag].
+	// Frozen hides all writes made after the call to [Account.SetLag].
 	Frozen bool
-	// Tokens lets this replica serve reads with a session token too: where it has not reached the
-	// token the answer is 404/1002. The service waits a little before it gives that answer, the
-	// account does not.
+	// Tokens makes the replica also serve reads that have a session token. If it has not reached
+	// the token, it responds with 404/1002 immediately, whereas Azure first waits briefly.
 	Tokens bool
 }
 
-// SetLag makes the reading replica lag from now on. The zero Lag lets it catch up.
+// SetLag sets the read replica's lag. The zero Lag lets it catch up.
 func (a *Account) SetLag(l Lag) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lag, a.frozenAt = l, a.commits
 }
 
-// view is what a replica has of a container.
+// view is a replica's snapshot of a container.
 type view struct {
-	lsn  int64
-	has  func(*version) bool // nil for everything
-	now  time.Time
-	lost *reply // the replica cannot serve the request
+	lsn     int64
+	has     func(*version) bool // nil if all versions are visible
+	now     time.Time
+	failure *reply // set if the replica cannot serve the request
 }
 
-// look chooses the replica that serves a read. A lagging one is at least one commit of the
-// container behind.
-func (a *Account) look(q *request, c *container, head *version, now time.Time) view {
+// selectReplica returns the view that serves a read. A lagging view is at least one commit behind.
+func (a *Account) selectReplica(q *request, c *container, head *version, now time.Time) view {
 	full := view{lsn: c.lsn, now: now}
-	token, asked, ok := sessionLSN(q.header.Get("x-ms-session-token"))
+	token, requested, ok := sessionLSN(q.header.Get("x-ms-session-token"))
 	if !ok {
-		r := refuse(http.StatusBadRequest, 0, "the session token is malformed")
-		return view{lost: &r}
+		r := errorReply(http.StatusBadRequest, 0, "the session token is malformed")
+		return view{failure: &r}
 	}
 	if token > c.lsn {
-		return unreached(c.lsn)
+		return sessionUnavailable(c.lsn)
 	}
 
-	v := a.behind(q, c, head, now)
+	v := a.laggingView(q, c, head, now)
 	switch {
 	case v.has == nil:
 		return full
-	case asked && token > v.lsn && (a.lag.Tokens || q.lagged):
-		return unreached(v.lsn)
-	case asked && !a.lag.Tokens && !q.lagged:
+	case requested && token > v.lsn && (a.lag.Tokens || q.lagged):
+		return sessionUnavailable(v.lsn)
+	case requested && !a.lag.Tokens && !q.lagged:
 		return full
 	}
 
 	return v
 }
 
-// unreached is the answer of a replica that has not reached the token. It tells how far the replica
-// is.
-func unreached(lsn int64) view {
-	r := refuse(http.StatusNotFound, substatusSessionUnreached,
+// sessionUnavailable returns a view that responds with 404/1002 and the replica's own session
+// token.
+func sessionUnavailable(lsn int64) view {
+	r := errorReply(http.StatusNotFound, substatusSessionUnreached,
 		"the read session is not available for the session token")
 	r.session = sessionToken(lsn)
-	return view{lost: &r}
+	return view{failure: &r}
 }
 
-// behind returns the view of the lagging replica. A view without has is not behind.
-func (a *Account) behind(q *request, c *container, head *version, now time.Time) view {
+// laggingView returns the lagging replica's view. Its has field is nil if there is no lag.
+func (a *Account) laggingView(q *request, c *container, head *version, now time.Time) view {
 	switch {
 	case q.lagged && head != nil:
 		return view{lsn: head.lsn - 1, now: now, has: func(v *version) bool { return v.lsn < head.lsn }}
@@ -87,9 +84,9 @@ func (a *Account) behind(q *request, c *container, head *version, now time.Time)
 		return view{lsn: c.lsnWhere(func(m commit) bool { return m.number <= at }), now: now,
 			has: func(v *version) bool { return v.number <= at }}
 	case a.lag.By > 0:
-		edge := now.Add(-a.lag.By)
-		return view{lsn: c.lsnWhere(func(m commit) bool { return !m.at.After(edge) }), now: now,
-			has: func(v *version) bool { return !v.at.After(edge) }}
+		cutoff := now.Add(-a.lag.By)
+		return view{lsn: c.lsnWhere(func(m commit) bool { return !m.at.After(cutoff) }), now: now,
+			has: func(v *version) bool { return !v.at.After(cutoff) }}
 	}
 
 	return view{}
@@ -105,9 +102,8 @@ func (c *container) lsnWhere(f func(commit) bool) int64 {
 	return 0
 }
 
-// see returns the version of a document in the view, or nil when the view has none or it has
-// expired.
-func (a *Account) see(c *container, head *version, w view) *version {
+// visibleVersion returns the version of a document in view w, or nil if it is absent or expired.
+func (a *Account) visibleVersion(c *container, head *version, w view) *version {
 	v := head
 	for v != nil && w.has != nil && !w.has(v) {
 		v = v.previous
@@ -118,7 +114,7 @@ func (a *Account) see(c *container, head *version, w view) *version {
 	}
 	if c.def.expired(v, w.now) {
 		if v == head {
-			a.noteExpiry(c, v)
+			a.recordExpiry(c, v)
 		}
 		return nil
 	}
@@ -126,19 +122,19 @@ func (a *Account) see(c *container, head *version, w view) *version {
 	return v
 }
 
-// readDocument is a point read. If-None-Match with the current ETag answers 304.
+// readDocument serves a point read. It returns 304 if If-None-Match has the current ETag.
 func (a *Account) readDocument(q *request, c *container, key partitionKey, now time.Time) reply {
 	head := c.documents[documentID{key.String(), q.part(5)}]
-	w := a.look(q, c, head, now)
-	if w.lost != nil {
-		return *w.lost
+	w := a.selectReplica(q, c, head, now)
+	if w.failure != nil {
+		return *w.failure
 	}
 
 	session := sessionToken(w.lsn)
-	v := a.see(c, head, w)
+	v := a.visibleVersion(c, head, w)
 	if v == nil {
 		n := notFound()
-		r := refuse(n.status, n.substatus, n.message)
+		r := errorReply(n.status, n.substatus, n.message)
 		r.charge, r.session = n.charge, session
 		return r
 	}
@@ -151,12 +147,12 @@ func (a *Account) readDocument(q *request, c *container, key partitionKey, now t
 	return r
 }
 
-// sessionToken writes a session token: the range, and how far it has come.
+// sessionToken formats a session token from the range ID and a log sequence number.
 func sessionToken(lsn int64) string { return rangeID + ":-1#" + strconv.FormatInt(lsn, 10) }
 
-// sessionLSN reads the log sequence number of a session token such as 0:-1#12. asked is false when
-// there is no token.
-func sessionLSN(token string) (lsn int64, asked, ok bool) {
+// sessionLSN returns the log sequence number in a session token such as 0:-1#12. requested is false
+// if there is no token.
+func sessionLSN(token string) (lsn int64, requested, ok bool) {
 	if token == "" {
 		return 0, false, true
 	}
@@ -176,17 +172,17 @@ func sessionLSN(token string) (lsn int64, asked, ok bool) {
 	return n, true, err == nil && n >= 0
 }
 
-// checkConsistency refuses a request that asks for more consistency than the account has, which is
-// only ever relaxed.
+// checkConsistency rejects a consistency level stronger than the account's. A request can only
+// relax it.
 func (a *Account) checkConsistency(q *request) *reply {
-	asked := q.header.Get("x-ms-consistency-level")
-	if asked == "" {
+	requested := q.header.Get("x-ms-consistency-level")
+	if requested == "" {
 		return nil
 	}
-	i, have := slices.Index(consistencyLevels, asked), slices.Index(consistencyLevels, a.opts.Consistency)
+	i, have := slices.Index(consistencyLevels, requested), slices.Index(consistencyLevels, a.opts.Consistency)
 	if i < have {
-		r := refuse(http.StatusBadRequest, 0,
-			"the consistency level "+asked+" is unknown or stronger than that of the account, "+a.opts.Consistency)
+		r := errorReply(http.StatusBadRequest, 0,
+			"the consistency level "+requested+" is unknown or stronger than the account default, "+a.opts.Consistency)
 		return &r
 	}
 	return nil

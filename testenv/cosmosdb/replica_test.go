@@ -14,13 +14,13 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// withToken asks for a session token.
+// withToken returns options with a session token.
 func withToken(token string) *azcosmos.ItemOptions {
 	return &azcosmos.ItemOptions{SessionToken: &token}
 }
 
-func TestAReadAfterAConflictMayMissTheDocument(t *testing.T) {
-	b := newBench(t, setup{})
+func TestLag_ReadAfterConflictCanMiss(t *testing.T) {
+	b := newFixture(t, setup{})
 	b.account.SetLag(cosmosdb.Lag{Frozen: true})
 	b.create(t, "a", `{"id":"a"}`)
 	re := requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusConflict, 0)
@@ -31,19 +31,19 @@ func TestAReadAfterAConflictMayMissTheDocument(t *testing.T) {
 
 	b.account.SetLag(cosmosdb.Lag{Frozen: true})
 	_, err = b.read(t.Context(), "a", nil)
-	require.NoError(t, err, "freezing again begins here")
+	require.NoError(t, err, "SetLag takes a new snapshot")
 	_, err = b.container.DeleteItem(t.Context(), azcosmos.NewPartitionKeyString("a"), "a", nil)
 	require.NoError(t, err)
 	_, err = b.read(t.Context(), "a", nil)
-	require.NoError(t, err, "a deleted document is still there")
+	require.NoError(t, err, "the replica still has the deleted document")
 	b.account.SetLag(cosmosdb.Lag{})
 	_, err = b.read(t.Context(), "a", nil)
 	requireStatus(t, err, http.StatusNotFound, 0)
 }
 
-func TestAReplicaIsBehindByTime(t *testing.T) {
+func TestLag_ByDuration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		b.account.SetLag(cosmosdb.Lag{By: 200 * time.Millisecond})
 		pk := azcosmos.NewPartitionKeyString("a")
 		b.create(t, "a", `{"id":"a","n":1}`)
@@ -62,16 +62,16 @@ func TestAReplicaIsBehindByTime(t *testing.T) {
 	})
 }
 
-func TestATokenThatTheReplicaHasNotReached(t *testing.T) {
+func TestLag_SessionTokenAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{client: once()})
+		b := newFixture(t, setup{client: noRetries()})
 		b.create(t, "a", `{"id":"a"}`)
 		time.Sleep(time.Second)
 		b.account.SetLag(cosmosdb.Lag{By: time.Second, Tokens: true})
 		b.create(t, "b", `{"id":"b"}`)
 		_, err := b.read(t.Context(), "b", withToken("0:-1#2"))
 		re := requireStatus(t, err, http.StatusNotFound, 1002)
-		require.Equal(t, "0:-1#1", re.RawResponse.Header.Get("x-ms-session-token"), "the replica tells how far it is")
+		require.Equal(t, "0:-1#1", re.RawResponse.Header.Get("x-ms-session-token"), "the replica reports its own position")
 		time.Sleep(time.Second)
 		_, err = b.read(t.Context(), "b", withToken("0:-1#2"))
 		require.NoError(t, err)
@@ -82,8 +82,8 @@ func TestATokenThatTheReplicaHasNotReached(t *testing.T) {
 	})
 }
 
-func TestALaggingReadByPlanSeesTheVersionBefore(t *testing.T) {
-	b := newBench(t, setup{})
+func TestLag_FaultServesPreviousVersion(t *testing.T) {
+	b := newFixture(t, setup{})
 	lag := func() { b.faults.Add(fault.On(history.ReadDocument).Before(fault.Action{Kind: fault.Lag})) }
 	b.create(t, "a", `{"id":"a","n":1}`)
 	b.create(t, "z", `{"id":"z"}`)
@@ -100,14 +100,14 @@ func TestALaggingReadByPlanSeesTheVersionBefore(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(resp.Value), `"n":1`)
 
-	// The client asks again by itself after a 404/1002.
+	// The SDK retries once after a 404/1002.
 	b.faults.Add(fault.On(history.ReadDocument).Times(2).Before(fault.Action{Kind: fault.Lag}))
 	_, err = b.read(t.Context(), "a", withToken("0:-1#3"))
 	requireStatus(t, err, http.StatusNotFound, 1002)
 }
 
-func TestABatchIsServedByThePrimary(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestLag_BatchUsesPrimary(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	b.account.SetLag(cosmosdb.Lag{Frozen: true, Tokens: true})
 	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("a"), nil); x.CreateItem(doc("b"), nil) })
 	require.NoError(t, err)
@@ -117,8 +117,8 @@ func TestABatchIsServedByThePrimary(t *testing.T) {
 	require.Equal(t, 2, b.account.Count("shop", "orders"), "inspection sees the primary")
 }
 
-func TestAReplicaNeverShowsHalfABatch(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestLag_NeverShowsPartialBatch(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("a"), nil); x.CreateItem(doc("b"), nil) })
 	require.NoError(t, err)
 	for _, want := range []int{0, 2} {
@@ -129,8 +129,8 @@ func TestAReplicaNeverShowsHalfABatch(t *testing.T) {
 	}
 }
 
-func TestMoreVersionsThanAReplicaKeeps(t *testing.T) {
-	b := newBench(t, setup{})
+func TestLag_VersionHistoryIsBounded(t *testing.T) {
+	b := newFixture(t, setup{})
 	b.create(t, "a", `{"id":"a","n":0}`)
 	b.account.SetLag(cosmosdb.Lag{Frozen: true})
 	pk := azcosmos.NewPartitionKeyString("a")

@@ -8,18 +8,18 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-// Substatus codes of the service.
+// Cosmos DB substatus codes.
 const (
-	substatusKeyMismatch       = 1001 // 400: the document's partition key is not that of the request
+	substatusKeyMismatch       = 1001 // 400: the document and request partition keys differ
 	substatusSessionUnreached  = 1002 // 404: the replica has not reached the session token
 	substatusRangeGone         = 1002 // 410: no such partition key range
-	substatusNotServable       = 1004 // 400: the client has to run the query by its plan
-	substatusOtherContainer    = 1024 // 400: the container has another _rid than the client believes
+	substatusNotServable       = 1004 // 400: the client must execute the query plan
+	substatusRIDMismatch       = 1024 // 400: the client's container _rid is stale
 	substatusOwnerMissing      = 1003 // 404: the database or container itself is missing
-	substatusControlPlaneToken = 5300 // 403: tokens give no right to manage
+	substatusControlPlaneToken = 5300 // 403: Entra ID tokens cannot manage resources
 )
 
-// reply is an answer before it is written to a connection.
+// reply is a response before serialization.
 type reply struct {
 	status    int
 	substatus int
@@ -29,7 +29,7 @@ type reply struct {
 	header    map[string]string
 	body      []byte
 	mediaType string // defaults to application/json
-	message   string // of an error, for the history
+	message   string // error message, for the history
 }
 
 func (r reply) failed() bool { return r.status >= 400 }
@@ -44,17 +44,17 @@ func (r reply) with(name, value string) reply {
 	return r
 }
 
-// refuse is an error reply in the form of the service.
-func refuse(status, substatus int, message string) reply {
+// errorReply returns an error response in Azure's format.
+func errorReply(status, substatus int, message string) reply {
 	body := jsondoc.NewObject()
 	body.Set("code", errorCode(status))
 	body.Set("message", message)
 	return reply{status: status, substatus: substatus, body: jsondoc.Encode(body), charge: 1, message: message}
 }
 
-// refuseWith is an error reply with one more member in its body.
-func refuseWith(status, substatus int, message, name, value string) reply {
-	r := refuse(status, substatus, message)
+// errorReplyWith is like errorReply, with one extra member in the body.
+func errorReplyWith(status, substatus int, message, name, value string) reply {
+	r := errorReply(status, substatus, message)
 	if body, err := jsondoc.ParseObject(r.body); err == nil {
 		body.Set(name, value)
 		r.body = jsondoc.Encode(body)
@@ -62,8 +62,8 @@ func refuseWith(status, substatus int, message, name, value string) reply {
 	return r
 }
 
-// answer is a successful reply with a resource.
-func answer(status int, resource *jsondoc.Object) reply {
+// resourceReply returns a successful response containing a resource.
+func resourceReply(status int, resource *jsondoc.Object) reply {
 	r := reply{status: status, body: jsondoc.Encode(resource), charge: 1}
 	r.etag, _ = resource.Text("_etag")
 	return r
@@ -91,8 +91,8 @@ func errorCode(status int) string {
 	return code
 }
 
-// headers returns the headers of the reply. Every reply of the service carries the charge, the
-// activity and, where there is a container, the session token.
+// headers returns the response headers. Azure always sends the request charge and activity ID, and
+// a session token if a container is involved.
 func (r reply) headers(activity string) http.Header {
 	h := http.Header{}
 	h.Set("Content-Type", r.mediaType)

@@ -29,8 +29,7 @@ const (
 	partitionDelete
 )
 
-// maxBody is how much of a body is read. A request above the service's limit is refused with 413 by
-// its operation.
+// maxBody limits how much of a body is read. Each operation enforces Azure's lower limit with 413.
 const maxBody = 8 << 20
 
 // request is one request after its path and body have been read.
@@ -42,8 +41,7 @@ type request struct {
 	scheme string
 	host   string
 	body   []byte
-	// document is the body of a create or an upsert, and batch that of a batch. Each is read once,
-	// here.
+	// document holds the parsed body of a create or upsert, and batch that of a batch.
 	document document
 	batch    struct {
 		ops []operation
@@ -54,17 +52,16 @@ type request struct {
 	resource resource
 	// op and key name the request in the fault plan and in the history.
 	op, key string
-	// rid is the _rid by which the path names its last resource, in lower case; "" when the path
-	// has names.
+	// rid is the last _rid in the path, in lower case, or "" for a name-based path.
 	rid string
-	// lagged asks for the replica that lacks the last write.
+	// lagged selects a replica that lacks the last write.
 	lagged bool
-	// byToken tells that the caller showed a Microsoft Entra ID token instead of a signature.
+	// byToken is true if the caller authenticated with a Microsoft Entra ID token.
 	byToken bool
 }
 
-// newRequest reads a request to its end. It fails when the body does not arrive, and then nothing
-// must happen.
+// newRequest reads and parses a request. If the body is incomplete, it returns an error and the
+// request must not be executed.
 func newRequest(r *http.Request, compute bool) (*request, error) {
 	q := &request{
 		method:  r.Method,
@@ -89,12 +86,12 @@ func newRequest(r *http.Request, compute bool) (*request, error) {
 		return nil, err
 	}
 
-	q.name()
+	q.classify()
 	return q, nil
 }
 
-// route finds what the path addresses. It works on the escaped path, so that an id may contain
-// anything.
+// route identifies the target resource. It splits the escaped path, so an ID may contain any
+// character.
 func (q *request) route() error {
 	trimmed := strings.Trim(q.path, "/")
 	if trimmed == "" {
@@ -132,7 +129,7 @@ func (q *request) route() error {
 	return nil
 }
 
-// part returns a segment of the path, or nothing.
+// part returns path segment i, or "".
 func (q *request) part(i int) string {
 	if i < len(q.parts) {
 		return q.parts[i]
@@ -176,8 +173,7 @@ func (q *request) wantsMinimal() bool {
 	return strings.Contains(strings.ToLower(q.header.Get("Prefer")), "return=minimal")
 }
 
-// maxItems is the page size that the client asked for; -1 leaves it to the service, and so does
-// nothing.
+// maxItems returns the requested page size, or a default if it is absent or -1.
 func (q *request) maxItems() int {
 	n, err := strconv.Atoi(q.header.Get("x-ms-max-item-count"))
 	switch {
@@ -189,8 +185,8 @@ func (q *request) maxItems() int {
 	return 100
 }
 
-// name sets the operation and the key by which the fault plan and the history know the request.
-func (q *request) name() {
+// classify sets the operation and key used by the fault plan and the history.
+func (q *request) classify() {
 	switch q.resource {
 	case accountResource:
 		q.op = history.ReadAccount
@@ -198,7 +194,7 @@ func (q *request) name() {
 		q.key = q.part(5)
 		q.op = documentOps[q.method]
 	case documentFeed:
-		q.nameFeed()
+		q.classifyFeed()
 	case rangeFeed:
 		q.op = history.ReadContainer
 	case containerResource:
@@ -222,7 +218,7 @@ var documentOps = map[string]string{
 	http.MethodDelete: history.DeleteDocument,
 }
 
-func (q *request) nameFeed() {
+func (q *request) classifyFeed() {
 	switch {
 	case q.method == http.MethodGet && q.isFeed():
 		q.op = history.ReadChangeFeed

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Server serves an account on a listener. Close it before the account is dropped.
+// Server serves an account on a listener. Close it before discarding the account.
 type Server struct {
 	server *http.Server
 	url    string
@@ -18,19 +18,17 @@ type Server struct {
 	done   chan error
 }
 
-// Serve starts serving plain HTTP/1 on a listener and returns at once. The server owns the
-// listener.
+// Serve serves plain HTTP/1 on l in the background. The server takes ownership of l.
 func (a *Account) Serve(l net.Listener) *Server { return Serve(l, a) }
 
-// Serve is like [Account.Serve] for another door of an account, such as [Account.ComputeGateway].
+// Serve is like [Account.Serve] for any handler, such as [Account.ComputeGateway].
 func Serve(l net.Listener, h http.Handler) *Server { return start(l, h, "http") }
 
-// ServeTLS starts serving HTTPS on a listener, HTTP/1 and HTTP/2, with a certificate made for
-// localhost and the loopback addresses. The server owns the listener.
+// ServeTLS serves HTTPS (HTTP/1 and HTTP/2) on l in the background, with a self-signed certificate
+// for localhost and the loopback addresses. The server takes ownership of l.
 func (a *Account) ServeTLS(l net.Listener) (*Server, error) { return ServeTLS(l, a) }
 
-// ServeTLS is like [Account.ServeTLS] for another door of an account, such as
-// [Account.ComputeGateway].
+// ServeTLS is like [Account.ServeTLS] for any handler, such as [Account.ComputeGateway].
 func ServeTLS(l net.Listener, h http.Handler) (*Server, error) {
 	cert, pem, err := SelfSigned("localhost", "127.0.0.1", "::1")
 	if err != nil {
@@ -53,8 +51,7 @@ func start(l net.Listener, h http.Handler, scheme string) *Server {
 		server: &http.Server{
 			Handler:           h,
 			ReadHeaderTimeout: time.Minute,
-			// Broken connections are what this server is for; they are in the history, not in a
-			// log.
+			// Connections are broken on purpose, and the history already records that.
 			ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 		},
 	}
@@ -63,23 +60,23 @@ func start(l net.Listener, h http.Handler, scheme string) *Server {
 	return s
 }
 
-// URL is the endpoint for clients, with a slash at the end.
+// URL returns the client endpoint, with a trailing slash.
 func (s *Server) URL() string { return s.url }
 
 // CertificatePEM is the certificate that clients must trust, or nil for plain HTTP.
 func (s *Server) CertificatePEM() []byte { return s.pem }
 
-// Close cuts all connections and frees the port.
+// Close closes the listener and all connections.
 func (s *Server) Close() error {
 	err := s.server.Close()
 	if served := <-s.done; !errors.Is(served, http.ErrServerClosed) {
 		err = errors.Join(err, served)
 	}
-	s.done <- http.ErrServerClosed // a second Close finds the same
+	s.done <- http.ErrServerClosed // keep a second Close from blocking
 	return err
 }
 
-// Shutdown waits for the requests in progress, as far as ctx allows, and frees the port.
+// Shutdown waits for in-flight requests until ctx is done, then closes the server.
 func (s *Server) Shutdown(ctx context.Context) error {
 	err := s.server.Shutdown(ctx)
 	return errors.Join(err, s.Close())

@@ -28,7 +28,7 @@ var sockets = []struct {
 	tls    bool
 	proto  string
 	alpn   []string
-	replay bool // the client repeats a write whose reply was lost
+	replay bool // the SDK retries a write whose response was lost
 }{
 	{name: "plain HTTP/1", proto: "HTTP/1.1"},
 	{name: "TLS and HTTP/1", tls: true, proto: "HTTP/1.1", alpn: []string{"http/1.1"}},
@@ -36,10 +36,10 @@ var sockets = []struct {
 }
 
 // overSockets runs a test once for each kind of socket.
-func overSockets(t *testing.T, f func(t *testing.T, b *bench, proto string, replay bool)) {
+func overSockets(t *testing.T, f func(t *testing.T, b *fixture, proto string, replay bool)) {
 	for _, s := range sockets {
 		t.Run(s.name, func(t *testing.T) {
-			b := newBench(t, setup{})
+			b := newFixture(t, setup{})
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			require.NoError(t, err)
 			var server *cosmosdb.Server
@@ -65,8 +65,8 @@ func overSockets(t *testing.T, f func(t *testing.T, b *bench, proto string, repl
 	}
 }
 
-func TestTheRealClientWorksOverSockets(t *testing.T) {
-	overSockets(t, func(t *testing.T, b *bench, proto string, _ bool) {
+func TestServer_WorksWithSDK(t *testing.T) {
+	overSockets(t, func(t *testing.T, b *fixture, proto string, _ bool) {
 		b.create(t, "a b?c", `{"id":"a b?c"}`)
 		resp, err := b.read(t.Context(), "a b?c", nil)
 		require.NoError(t, err)
@@ -78,8 +78,8 @@ func TestTheRealClientWorksOverSockets(t *testing.T) {
 	})
 }
 
-func TestALostReplyOverSockets(t *testing.T) {
-	overSockets(t, func(t *testing.T, b *bench, _ string, replay bool) {
+func TestServer_LostResponse(t *testing.T) {
+	overSockets(t, func(t *testing.T, b *fixture, _ string, replay bool) {
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
 		b.faults.Add(fault.On(history.CreateDocument).After(fault.DropReply()))
 		err := b.tryCreate(t.Context(), "a")
@@ -92,8 +92,8 @@ func TestALostReplyOverSockets(t *testing.T) {
 	})
 }
 
-func TestALostRequestOverSockets(t *testing.T) {
-	overSockets(t, func(t *testing.T, b *bench, _ string, replay bool) {
+func TestServer_LostRequest(t *testing.T) {
+	overSockets(t, func(t *testing.T, b *fixture, _ string, replay bool) {
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
 		b.faults.Add(fault.On(history.CreateDocument).Before(fault.DropReply()))
 		err := b.tryCreate(t.Context(), "a")
@@ -106,18 +106,18 @@ func TestALostRequestOverSockets(t *testing.T) {
 	})
 }
 
-func TestSilenceOverSocketsEndsWithTheClient(t *testing.T) {
-	overSockets(t, func(t *testing.T, b *bench, _ string, _ bool) {
+func TestServer_SilenceEndsOnCancel(t *testing.T) {
+	overSockets(t, func(t *testing.T, b *fixture, _ string, _ bool) {
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
-		ctx, giveUp := context.WithCancel(t.Context())
-		b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{Kind: fault.Silence, Do: giveUp}))
+		ctx, cancel := context.WithCancel(t.Context())
+		b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{Kind: fault.Silence, Do: cancel}))
 		require.ErrorIs(t, b.tryCreate(ctx, "a"), context.Canceled)
 		require.Equal(t, 2, b.account.Count("shop", "orders"))
 	})
 }
 
-func TestManyClientsOverSockets(t *testing.T) {
-	overSockets(t, func(t *testing.T, b *bench, _ string, _ bool) {
+func TestServer_ConcurrentClients(t *testing.T) {
+	overSockets(t, func(t *testing.T, b *fixture, _ string, _ bool) {
 		var wg sync.WaitGroup
 		for i := range 20 {
 			wg.Go(func() { _ = b.tryCreate(t.Context(), fmt.Sprint(i%10)) })
@@ -128,8 +128,8 @@ func TestManyClientsOverSockets(t *testing.T) {
 	})
 }
 
-func TestAServerCanBeClosedTwiceAndItsPortIsFree(t *testing.T) {
-	b := newBench(t, setup{})
+func TestServer_CloseIsIdempotent(t *testing.T) {
+	b := newFixture(t, setup{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s := b.account.Serve(l)
@@ -140,8 +140,8 @@ func TestAServerCanBeClosedTwiceAndItsPortIsFree(t *testing.T) {
 	require.NoError(t, again.Close())
 }
 
-func TestTheComputeGatewayTakesEveryId(t *testing.T) {
-	b := newBench(t, setup{spec: byPK})
+func TestComputeGateway_AcceptsAnyID(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s, err := cosmosdb.ServeTLS(l, b.account.ComputeGateway())

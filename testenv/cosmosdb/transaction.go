@@ -8,8 +8,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// transaction is a set of writes to one logical partition that happen together or not at all. The
-// account's lock is held from its begin to its commit.
+// transaction is an atomic set of writes to one logical partition. The account's lock is held from
+// begin to commit.
 type transaction struct {
 	account   *Account
 	container *container
@@ -22,7 +22,8 @@ func (a *Account) begin(c *container, key partitionKey, now time.Time) *transact
 	return &transaction{account: a, container: c, key: key, now: now}
 }
 
-// head returns the newest version of a document in the transaction's eyes, dead or alive, or nil.
+// head returns a document's latest version, even if pending, deleted or expired, or nil if there is
+// none.
 func (t *transaction) head(id string) *version {
 	for i := len(t.pending) - 1; i >= 0; i-- {
 		if t.pending[i].id == id {
@@ -39,7 +40,7 @@ func (t *transaction) live(id string) *version {
 		return nil
 	}
 	if t.container.def.expired(v, t.now) {
-		t.account.noteExpiry(t.container, v)
+		t.account.recordExpiry(t.container, v)
 		return nil
 	}
 	return v
@@ -51,8 +52,7 @@ func (t *transaction) blocked(id string) bool {
 	return t.account.opts.ExpiredBlocksCreate && v != nil && !v.deleted && t.live(id) == nil
 }
 
-// write adds a version made of doc, to which it adds the system properties. old is the document
-// that it replaces, or nil.
+// write adds the system properties to doc and stages it. old is the version it replaces, or nil.
 func (t *transaction) write(id string, doc *jsondoc.Object, old *version) *version {
 	v := &version{id: id, key: t.key, etag: t.account.nextETagLocked(), ts: t.now.Unix()}
 	if old != nil {
@@ -69,8 +69,8 @@ func (t *transaction) write(id string, doc *jsondoc.Object, old *version) *versi
 	doc.Set("_attachments", "attachments/")
 	doc.Set("_ts", float64(v.ts))
 	v.raw, v.terms = jsondoc.Encode(doc), terms(doc)
-	if own, ok := doc.Get("ttl"); ok {
-		if ttl, err := readTTL(own); err == nil {
+	if value, ok := doc.Get("ttl"); ok {
+		if ttl, err := readTTL(value); err == nil {
 			v.ttl = &ttl
 		}
 	}
@@ -79,7 +79,7 @@ func (t *transaction) write(id string, doc *jsondoc.Object, old *version) *versi
 	return v
 }
 
-// remove adds the end of a document.
+// remove stages a tombstone for a document.
 func (t *transaction) remove(old *version) {
 	t.pending = append(t.pending, &version{id: old.id, key: old.key, seq: old.seq, ts: t.now.Unix(), deleted: true})
 }
@@ -103,13 +103,13 @@ func (t *transaction) commit() {
 		v.commit = at
 		id := v.documentID()
 		v.previous = c.documents[id]
-		v.forget()
+		v.trimHistory()
 		c.documents[id] = v
 	}
 }
 
-// forget cuts the chain of older versions.
-func (v *version) forget() {
+// trimHistory drops versions beyond maxVersions.
+func (v *version) trimHistory() {
 	for range maxVersions {
 		if v.previous == nil {
 			return
@@ -119,13 +119,13 @@ func (v *version) forget() {
 	v.previous = nil
 }
 
-// noteExpiry tells the history, once, that a document has expired. The service purges later,
-// unseen.
-func (a *Account) noteExpiry(c *container, v *version) {
-	if v.expiryNoted {
+// recordExpiry adds a document's expiry to the history, once. Azure purges it later, in the
+// background.
+func (a *Account) recordExpiry(c *container, v *version) {
+	if v.expiryRecorded {
 		return
 	}
-	v.expiryNoted = true
+	v.expiryRecorded = true
 	a.opts.History.Add(history.Event{
 		Op: history.ExpireDocument, Entity: c.name(), Key: v.id, Partition: v.key.display(),
 		Status: http.StatusNoContent, Effect: true,

@@ -13,9 +13,9 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-func TestAnExpiredDocumentIsGoneAndCanBeCreatedAgain(t *testing.T) {
+func TestTTL_ExpiredDocumentCanBeRecreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{spec: cosmosdb.ContainerSpec{DefaultTTL: 3600}})
+		b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{DefaultTTL: 3600}})
 		b.create(t, "a", `{"id":"a"}`)
 		b.create(t, "short", `{"id":"short","ttl":10}`)
 		b.create(t, "ever", `{"id":"ever","ttl":-1}`)
@@ -43,9 +43,9 @@ func TestAnExpiredDocumentIsGoneAndCanBeCreatedAgain(t *testing.T) {
 	})
 }
 
-func TestEveryWriteRestartsTheTimeToLive(t *testing.T) {
+func TestTTL_ResetsOnWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{spec: cosmosdb.ContainerSpec{DefaultTTL: -1}})
+		b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{DefaultTTL: -1}})
 		b.create(t, "a", `{"id":"a","ttl":100,"n":1}`)
 		b.create(t, "b", `{"id":"b"}`)
 		p := azcosmos.PatchOperations{}
@@ -64,9 +64,9 @@ func TestEveryWriteRestartsTheTimeToLive(t *testing.T) {
 	})
 }
 
-func TestATimeToLiveIsInertWhereTheContainerHasNone(t *testing.T) {
+func TestTTL_NeedsContainerDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{})
+		b := newFixture(t, setup{})
 		b.create(t, "a", `{"id":"a","ttl":1}`)
 		time.Sleep(time.Hour)
 		_, err := b.read(t.Context(), "a", nil)
@@ -74,9 +74,9 @@ func TestATimeToLiveIsInertWhereTheContainerHasNone(t *testing.T) {
 	})
 }
 
-func TestAnExpiredDocumentMayBlockUntilItIsPurged(t *testing.T) {
+func TestTTL_ExpiredBlocksCreateUntilPurge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, setup{options: cosmosdb.Options{ExpiredBlocksCreate: true}, spec: cosmosdb.ContainerSpec{DefaultTTL: 10}})
+		b := newFixture(t, setup{options: cosmosdb.Options{ExpiredBlocksCreate: true}, spec: cosmosdb.ContainerSpec{DefaultTTL: 10}})
 		b.create(t, "a", `{"id":"a"}`)
 		time.Sleep(10 * time.Second)
 		pk := azcosmos.NewPartitionKeyString("a")

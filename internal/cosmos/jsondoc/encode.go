@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Encode writes a value as JSON without insignificant space.
+// Encode returns v as compact JSON.
 func Encode(v any) []byte { return appendValue(nil, v) }
 
 // String returns a value as JSON text.
@@ -48,8 +48,8 @@ func appendObject(b []byte, o *Object) []byte {
 	return append(b, '}')
 }
 
-// appendNumber writes a double with the fewest digits that read back as the same double, without an
-// exponent where JavaScript writes none.
+// appendNumber appends the shortest representation of f that round-trips. It uses an exponent only
+// where JavaScript does.
 func appendNumber(b []byte, f float64) []byte {
 	if a := math.Abs(f); a != 0 && (a < 1e-6 || a >= 1e21) {
 		return strconv.AppendFloat(b, f, 'e', -1, 64)
@@ -61,7 +61,7 @@ const hexDigits = "0123456789abcdef"
 
 func appendString(b []byte, s string) []byte {
 	b = append(b, '"')
-	plain := 0 // from where on nothing had to be escaped
+	plain := 0 // start of the current run that needs no escaping
 	for i := range len(s) {
 		c := s[i]
 		if c >= 0x20 && c != '"' && c != '\\' {

@@ -11,15 +11,15 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-func TestATextReadsBackAsTheServiceWouldReturnIt(t *testing.T) {
+func TestParse_NormalizesLikeCosmos(t *testing.T) {
 	tests := []struct{ name, text, want string }{
 		{"members keep their order", `{"b":1, "a":[true,null,"x"]}`, `{"b":1,"a":[true,null,"x"]}`},
 		{"a big integer is rounded to a double", `12345678901234567890`, `12345678901234567000`},
 		{"the largest exact integer stays", `9007199254740992`, `9007199254740992`},
 		{"one above it is rounded", `9007199254740993`, `9007199254740992`},
-		{"trailing zeros go", `[40.0,4e1,0.10]`, `[40,40,0.1]`},
+		{"trailing zeros are dropped", `[40.0,4e1,0.10]`, `[40,40,0.1]`},
 		{"large and small numbers use exponents", `[1e21,1e-7]`, `[1e+21,1e-07]`},
-		{"the last of two equal names counts", `{"a":1,"b":2,"a":3}`, `{"a":3,"b":2}`},
+		{"the last duplicate member wins", `{"a":1,"b":2,"a":3}`, `{"a":3,"b":2}`},
 		{"control characters are escaped", `"a\u0001\n\"\\"`, `"a\u0001\n\"\\"`},
 		{"other characters are not", `"\u9c40\ud83d\ude00<&>"`, `"鱀😀<&>"`},
 	}
@@ -33,14 +33,14 @@ func TestATextReadsBackAsTheServiceWouldReturnIt(t *testing.T) {
 	}
 }
 
-func TestTextsThatAreRefused(t *testing.T) {
+func TestParse_RejectsInvalidJSON(t *testing.T) {
 	for name, text := range map[string]string{
-		"nothing":         ``,
-		"two values":      `1 2`,
-		"an open object":  `{"a":1`,
-		"a huge number":   `1e400`,
-		"not UTF-8":       "\"\xff\"",
-		"many open lists": strings.Repeat("[", 200000),
+		"nothing":              ``,
+		"two values":           `1 2`,
+		"unterminated object":  `{"a":1`,
+		"a huge number":        `1e400`,
+		"not UTF-8":            "\"\xff\"",
+		"deeply nested arrays": strings.Repeat("[", 200000),
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := jsondoc.Parse([]byte(text))
@@ -49,7 +49,7 @@ func TestTextsThatAreRefused(t *testing.T) {
 	}
 }
 
-func TestDepthIsBounded(t *testing.T) {
+func TestParse_LimitsDepth(t *testing.T) {
 	nested := func(n int) []byte { return []byte(strings.Repeat(`{"a":`, n) + "1" + strings.Repeat("}", n)) }
 	_, err := jsondoc.Parse(nested(jsondoc.MaxDepth))
 	require.NoError(t, err)
@@ -57,7 +57,7 @@ func TestDepthIsBounded(t *testing.T) {
 	require.ErrorIs(t, err, jsondoc.ErrTooDeep)
 }
 
-func TestEqualLooksAtValuesOnly(t *testing.T) {
+func TestEqual_ComparesValues(t *testing.T) {
 	parse := func(s string) any {
 		v, err := jsondoc.Parse([]byte(s))
 		require.NoError(t, err)
@@ -70,7 +70,7 @@ func TestEqualLooksAtValuesOnly(t *testing.T) {
 	require.False(t, jsondoc.Equal(parse(`"1"`), parse(`1`)))
 }
 
-func TestACloneSharesNothing(t *testing.T) {
+func TestClone_IsDeep(t *testing.T) {
 	o, err := jsondoc.ParseObject([]byte(`{"a":{"b":[1]}}`))
 	require.NoError(t, err)
 	c := o.Clone()
@@ -82,7 +82,7 @@ func TestACloneSharesNothing(t *testing.T) {
 	require.Equal(t, 1, o.Len())
 }
 
-func TestManyMembersAreFoundLikeFew(t *testing.T) {
+func TestObject_LookupAtAnySize(t *testing.T) {
 	for _, n := range []int{1, 16, 17, 300} {
 		o := jsondoc.NewObject()
 		for i := range n {
@@ -108,7 +108,7 @@ func TestManyMembersAreFoundLikeFew(t *testing.T) {
 	}
 }
 
-func TestPaths(t *testing.T) {
+func TestPath_SplitAndLookup(t *testing.T) {
 	require.Equal(t, []string{"a", "b c", "d"}, jsondoc.SplitPath(`/a/"b c"/d`))
 	require.Empty(t, jsondoc.SplitPath(`/`))
 	o, err := jsondoc.ParseObject([]byte(`{"a":{"b":null},"l":[1]}`))

@@ -11,34 +11,33 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// MaxDepth is how deep the service lets objects and arrays be nested, the document itself counted
-// as one.
+// MaxDepth is the Cosmos DB nesting limit. The document itself is level one.
 const MaxDepth = 128
 
-// ErrTooDeep is returned for a text that is nested more than [MaxDepth] levels.
+// ErrTooDeep is returned for JSON nested more than [MaxDepth] levels.
 var ErrTooDeep = errors.New("jsondoc: nested more than 128 levels")
 
-// Parse reads one JSON value. Of members with the same name the last one counts, as in the service.
-// A number that no double can hold is refused; one that a double cannot hold exactly is rounded.
+// Parse parses one JSON value. As in Cosmos DB, the last duplicate member wins. Numbers are rounded
+// to a double, and rejected if out of range.
 func Parse(text []byte) (any, error) {
 	if !utf8.Valid(text) {
-		return nil, errors.New("jsondoc: the text is not UTF-8")
+		return nil, errors.New("jsondoc: invalid UTF-8")
 	}
 
-	// Half of a surrogate pair, escaped, is read as U+FFFD.
+	// An escaped lone surrogate becomes U+FFFD.
 	d := jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	v, err := parseValue(d, 0)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := d.ReadToken(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("jsondoc: something follows the value")
+		return nil, errors.New("jsondoc: unexpected data after the value")
 	}
 
 	return v, nil
 }
 
-// ParseObject reads a text that is one JSON object.
+// ParseObject parses a single JSON object.
 func ParseObject(text []byte) (*Object, error) {
 	v, err := Parse(text)
 	if err != nil {
@@ -92,7 +91,7 @@ func parseMembers(d *jsontext.Decoder, depth int) (any, error) {
 		if err != nil {
 			return nil, fmt.Errorf("jsondoc: %w", err)
 		}
-		key := name.String() // the token is gone with the next one
+		key := name.String() // the next read invalidates the token
 		v, err := parseValue(d, depth)
 		if err != nil {
 			return nil, err

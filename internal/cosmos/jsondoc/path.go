@@ -2,7 +2,7 @@ package jsondoc
 
 import "strings"
 
-// SplitPath reads a path such as /address/city, or /"odd name"/x, into its names.
+// SplitPath splits a path such as /address/city or /"odd name"/x into member names.
 func SplitPath(path string) []string {
 	var names []string
 	for rest := strings.TrimPrefix(path, "/"); rest != ""; {
@@ -18,7 +18,7 @@ func SplitPath(path string) []string {
 	return names
 }
 
-// At returns the value at a path of member names and reports whether it is there.
+// At returns the value at a path of member names, and whether it exists.
 func At(v any, names []string) (any, bool) {
 	for _, n := range names {
 		o, ok := v.(*Object)

@@ -1,8 +1,8 @@
-// Package jsondoc holds JSON as Cosmos DB holds it: numbers are IEEE 754 doubles, members keep
-// their order, and the depth is bounded.
+// Package jsondoc represents JSON as Cosmos DB does: numbers are IEEE 754 doubles, members keep
+// their order, and nesting depth is limited.
 //
-// A value is nil, a bool, a float64, a string, a []any of values, or an *[Object]. Values are not
-// changed once they are shared; anyone who wants a changed document takes a [Clone].
+// A value is nil, a bool, a float64, a string, a []any of values, or an *[Object]. Shared values
+// must not be modified; use [Clone] first.
 package jsondoc
 
 import (
@@ -12,31 +12,31 @@ import (
 
 // Object is a JSON object whose members keep the order in which they were added.
 type Object struct {
-	names  []string
-	values []any
-	places map[string]int // of the names, once there are more than few
+	names     []string
+	values    []any
+	positions map[string]int // index of names; nil for small objects
 }
 
-// few is how many names are found faster by looking at each.
-const few = 16
+// maxLinearSearch is the member count up to which a scan is faster than a map.
+const maxLinearSearch = 16
 
 // NewObject returns an empty object.
 func NewObject() *Object { return &Object{} }
 
-// place returns the position of a member, or -1.
-func (o *Object) place(name string) int {
-	if o.places == nil {
+// position returns the index of a member, or -1.
+func (o *Object) position(name string) int {
+	if o.positions == nil {
 		return slices.Index(o.names, name)
 	}
-	if i, ok := o.places[name]; ok {
+	if i, ok := o.positions[name]; ok {
 		return i
 	}
 	return -1
 }
 
-// Get returns the value of a member and reports whether it is there.
+// Get returns a member's value, and whether it exists.
 func (o *Object) Get(name string) (any, bool) {
-	if i := o.place(name); i >= 0 {
+	if i := o.position(name); i >= 0 {
 		return o.values[i], true
 	}
 	return nil, false
@@ -49,36 +49,36 @@ func (o *Object) Text(name string) (string, bool) {
 	return s, ok
 }
 
-// Set adds a member at the end, or gives an existing one a new value in its place.
+// Set replaces a member's value in place, or appends a new member.
 func (o *Object) Set(name string, v any) {
-	if i := o.place(name); i >= 0 {
+	if i := o.position(name); i >= 0 {
 		o.values[i] = v
 		return
 	}
 	o.names, o.values = append(o.names, name), append(o.values, v)
 	switch {
-	case o.places != nil:
-		o.places[name] = len(o.names) - 1
-	case len(o.names) > few:
+	case o.positions != nil:
+		o.positions[name] = len(o.names) - 1
+	case len(o.names) > maxLinearSearch:
 		o.index()
 	}
 }
 
 func (o *Object) index() {
-	o.places = make(map[string]int, len(o.names))
+	o.positions = make(map[string]int, len(o.names))
 	for i, n := range o.names {
-		o.places[n] = i
+		o.positions[n] = i
 	}
 }
 
 // Delete removes a member and reports whether it was there.
 func (o *Object) Delete(name string) bool {
-	i := o.place(name)
+	i := o.position(name)
 	if i < 0 {
 		return false
 	}
 	o.names, o.values = slices.Delete(o.names, i, i+1), slices.Delete(o.values, i, i+1)
-	if o.places != nil {
+	if o.positions != nil {
 		o.index()
 	}
 	return true
@@ -108,7 +108,7 @@ func Clone(v any) any {
 
 // Clone returns a deep copy of the object.
 func (o *Object) Clone() *Object {
-	c := &Object{names: slices.Clone(o.names), values: make([]any, len(o.values)), places: maps.Clone(o.places)}
+	c := &Object{names: slices.Clone(o.names), values: make([]any, len(o.values)), positions: maps.Clone(o.positions)}
 	for i, v := range o.values {
 		c.values[i] = Clone(v)
 	}

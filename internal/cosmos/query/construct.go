@@ -37,7 +37,7 @@ func (p *parser) objectOf() (expression, error) {
 		}
 
 		name := p.take()
-		if name.kind != textToken && name.kind != wordToken {
+		if name.kind != stringToken && name.kind != wordToken {
 			return nil, p.unexpected(name)
 		}
 		if err := p.expect(":"); err != nil {
@@ -55,7 +55,7 @@ func (p *parser) objectOf() (expression, error) {
 	return members, nil
 }
 
-// eval leaves out elements that are undefined.
+// eval omits undefined elements.
 func (a arrayOf) eval(e environment) any {
 	list := []any{}
 	for _, element := range a {
@@ -66,7 +66,7 @@ func (a arrayOf) eval(e environment) any {
 	return list
 }
 
-// eval leaves out members that are undefined.
+// eval omits undefined members.
 func (o objectOf) eval(e environment) any {
 	object := jsondoc.NewObject()
 	for _, m := range o {

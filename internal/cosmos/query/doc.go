@@ -1,20 +1,21 @@
-// Package query reads and evaluates a subset of the Cosmos DB query language over one document at a
+// Package query parses a subset of the Cosmos DB query language and evaluates it one document at a
 // time.
 //
-// Does: SELECT *, SELECT VALUE, projections with aliases, arrays and objects of expressions; FROM
+// It supports SELECT *, SELECT VALUE, projections with aliases, array and object literals; FROM
 // with one alias; WHERE with = != <> < <= > >=, AND, OR, NOT, IN, BETWEEN, parameters and the
-// functions listed in functions.go; ORDER BY one path; TOP, OFFSET and LIMIT; SELECT VALUE
-// COUNT(...). Does not: JOIN, IN over arrays, subqueries, arithmetic, GROUP BY, LIKE, other
-// aggregates, DISTINCT, user-defined functions. What it does not do is an [Unsupported] error,
-// never a wrong answer; what is no query at all is a [SyntaxError].
+// functions in functions.go; ORDER BY one path; TOP, OFFSET and LIMIT; and SELECT VALUE COUNT(...).
 //
-// Evaluation has the three-valued logic of the service: a missing property is undefined, a
-// comparison of values of different types is undefined, and only true lets a document through.
+// JOIN, IN over arrays, subqueries, arithmetic, GROUP BY, LIKE, other aggregates, DISTINCT and
+// user-defined functions return an [Unsupported] error rather than a wrong result. A malformed
+// query returns a [SyntaxError].
+//
+// Evaluation uses Cosmos DB's three-valued logic: missing properties and comparisons between
+// different types are undefined, and a document matches only if the filter is true.
 package query
 
-// Unsupported is returned for a query that the service would run and this package does not.
+// Unsupported is returned for a valid Cosmos DB query that this package cannot run.
 type Unsupported struct {
-	// Feature is what the query uses.
+	// Feature names the unsupported construct.
 	Feature string
 }
 
@@ -22,9 +23,9 @@ func (e *Unsupported) Error() string {
 	return "the query uses " + e.Feature + ", which is not implemented"
 }
 
-// SyntaxError is returned for a text that is not a query.
+// SyntaxError is returned for a malformed query.
 type SyntaxError struct {
-	// Near is the text at which reading stopped.
+	// Near is the text at which parsing stopped.
 	Near string
 }
 

@@ -36,7 +36,7 @@ func (q *Query) Compare(a, b *jsondoc.Object) int {
 	return c
 }
 
-// Project returns what the SELECT clause makes of a document, and reports whether it is anything.
+// Project applies the SELECT clause to a document, and reports whether the result is defined.
 func (q *Query) Project(doc *jsondoc.Object, params map[string]any) (any, bool) {
 	env := environment{doc: doc, params: params}
 	switch {
@@ -61,8 +61,8 @@ func (q *Query) Project(doc *jsondoc.Object, params map[string]any) (any, bool) 
 	return out, true
 }
 
-// Pinned returns the values that the WHERE clause demands at paths, and reports whether it demands
-// one at each: then all results come from one logical partition.
+// Pinned returns the values that the WHERE clause requires at paths, and whether it fixes all of
+// them. For partition key paths, that limits the query to one logical partition.
 func (q *Query) Pinned(paths [][]string, params map[string]any) ([]any, bool) {
 	values := make([]any, len(paths))
 	for i, p := range paths {
@@ -145,8 +145,8 @@ func (n not) eval(e environment) any {
 	return undefined{}
 }
 
-// eval decides as soon as one side decides: false for AND, true for OR. Otherwise what is not a
-// boolean makes the result undefined.
+// eval short-circuits on false for AND and on true for OR. Otherwise, a non-boolean operand makes
+// the result undefined.
 func (l logic) eval(e environment) any {
 	decisive := !l.and
 	left := l.left.eval(e)
@@ -206,7 +206,7 @@ func (c call) eval(e environment) any {
 	return c.function.eval(args)
 }
 
-// rank is the place of a value's type in the order of types; undefined is 0.
+// rank returns the sort order of v's type; undefined is 0.
 func rank(v any) int {
 	switch v.(type) {
 	case undefined:

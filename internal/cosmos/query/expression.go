@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// expression has a value for a document, or none.
+// An expression evaluates to a JSON value or undefined.
 type expression interface {
 	eval(e environment) any
 }
 
-// environment is what an expression may look at.
+// environment holds the inputs to an expression.
 type environment struct {
 	doc    any
 	params map[string]any
 }
 
-// undefined is the value of a property that is not there, and of a comparison that makes no sense.
+// undefined is the value of a missing property or an invalid comparison.
 type undefined struct{}
 
 type (
@@ -41,7 +41,7 @@ type (
 	}
 )
 
-// expression reads OR, the weakest operator.
+// expression parses OR, the operator with the lowest precedence.
 func (p *parser) expression() (expression, error) {
 	if p.depth++; p.depth > maxNesting {
 		return nil, &Unsupported{Feature: "very deep nesting"}
@@ -138,8 +138,8 @@ func (p *parser) membership(left expression) (expression, error) {
 	return nil, nil
 }
 
-// oneOf is left = list[0] OR left = list[1] and so on, halved again and again so that long lists do
-// not nest deeply.
+// oneOf builds left = list[0] OR left = list[1] ... as a balanced tree, so long lists do not nest
+// deeply.
 func oneOf(left expression, list []expression) expression {
 	if len(list) == 1 {
 		return comparison{op: "=", left: left, right: list[0]}
@@ -179,14 +179,14 @@ var constants = map[string]any{"TRUE": true, "FALSE": false, "NULL": nil, "UNDEF
 func (p *parser) operand() (expression, error) {
 	t := p.take()
 	switch t.kind {
-	case textToken:
+	case stringToken:
 		return literal{t.text}, nil
 	case numberToken:
 		return literal{t.number}, nil
 	case parameterToken:
 		return parameter{t.text}, nil
-	case markToken:
-		return p.marked(t)
+	case symbolToken:
+		return p.symbolOperand(t)
 	case wordToken:
 		if v, ok := constants[strings.ToUpper(t.text)]; ok {
 			return literal{v}, nil
@@ -203,7 +203,7 @@ func (p *parser) operand() (expression, error) {
 	return nil, p.unexpected(t)
 }
 
-func (p *parser) marked(t token) (expression, error) {
+func (p *parser) symbolOperand(t token) (expression, error) {
 	switch {
 	case t.is("("):
 		if p.peek().is("SELECT") {
@@ -225,7 +225,7 @@ func (p *parser) marked(t token) (expression, error) {
 	return nil, p.unexpected(t)
 }
 
-// reservedWords cannot follow a dot: a member of such a name is written c["order"].
+// reservedWords cannot follow a dot. Such members need brackets, as in c["order"].
 var reservedWords = strings.Fields(`AND ARRAY AS ASC BETWEEN BY DESC DISTINCT ESCAPE EXISTS FROM GROUP IN JOIN LEFT
 	LIKE LIMIT NOT OFFSET OR ORDER RIGHT SELECT TOP VALUE WHERE`)
 
@@ -249,7 +249,7 @@ func (p *parser) path(root string) (expression, error) {
 		case p.accept("["):
 			t := p.take()
 			switch t.kind {
-			case textToken:
+			case stringToken:
 				e.steps = append(e.steps, t.text)
 			case numberToken:
 				e.steps = append(e.steps, int(t.number))
@@ -278,7 +278,7 @@ func (p *parser) call(name string) (expression, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(args) < f.least || len(args) > f.most {
+	if len(args) < f.minArgs || len(args) > f.maxArgs {
 		return nil, &SyntaxError{Near: name}
 	}
 

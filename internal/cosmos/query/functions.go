@@ -8,15 +8,15 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-// function is a built-in function with the least and the most arguments that it takes.
+// function is a built-in function and its arity.
 type function struct {
-	least, most int
-	eval        func(args []any) any
+	minArgs, maxArgs int
+	eval             func(args []any) any
 }
 
-// functions are the built-in functions that are implemented, by name in capitals. FULLTEXTCONTAINS
-// looks for whole words without regard to case; it does not know stems, stop words and languages.
-// COUNT is only known as SELECT VALUE COUNT(x), and here returns its argument.
+// functions holds the implemented built-ins by upper-case name. FULLTEXTCONTAINS matches whole
+// words case-insensitively, without stemming, stop words or language rules. COUNT is valid only in
+// SELECT VALUE COUNT(x); here it returns its argument.
 var functions = map[string]function{
 	"IS_DEFINED":       {1, 1, func(a []any) any { return rank(a[0]) != 0 }},
 	"IS_NULL":          {1, 1, func(a []any) any { return rank(a[0]) == 1 }},
@@ -25,21 +25,21 @@ var functions = map[string]function{
 	"IS_STRING":        {1, 1, func(a []any) any { return rank(a[0]) == 4 }},
 	"IS_ARRAY":         {1, 1, func(a []any) any { return rank(a[0]) == 5 }},
 	"IS_OBJECT":        {1, 1, func(a []any) any { return rank(a[0]) == 6 }},
-	"STARTSWITH":       {2, 3, onTexts(strings.HasPrefix)},
-	"ENDSWITH":         {2, 3, onTexts(strings.HasSuffix)},
-	"CONTAINS":         {2, 3, onTexts(strings.Contains)},
-	"LOWER":            {1, 1, onText(func(s string) any { return strings.ToLower(s) })},
-	"UPPER":            {1, 1, onText(func(s string) any { return strings.ToUpper(s) })},
-	"LENGTH":           {1, 1, onText(func(s string) any { return float64(utf8.RuneCountInString(s)) })},
+	"STARTSWITH":       {2, 3, onStrings(strings.HasPrefix)},
+	"ENDSWITH":         {2, 3, onStrings(strings.HasSuffix)},
+	"CONTAINS":         {2, 3, onStrings(strings.Contains)},
+	"LOWER":            {1, 1, onString(func(s string) any { return strings.ToLower(s) })},
+	"UPPER":            {1, 1, onString(func(s string) any { return strings.ToUpper(s) })},
+	"LENGTH":           {1, 1, onString(func(s string) any { return float64(utf8.RuneCountInString(s)) })},
 	"ARRAY_LENGTH":     {1, 1, arrayLength},
 	"ARRAY_CONTAINS":   {2, 3, arrayContains},
-	"FULLTEXTCONTAINS": {2, 2, onTexts(containsWord)},
+	"FULLTEXTCONTAINS": {2, 2, onStrings(containsWord)},
 	"COUNT":            {1, 1, func(a []any) any { return a[0] }},
 }
 
-// onTexts makes a function of two strings, and an optional third argument that is true to ignore
-// case.
-func onTexts(f func(a, b string) bool) func([]any) any {
+// onStrings adapts a predicate on two strings. An optional third argument of true makes it
+// case-insensitive.
+func onStrings(f func(a, b string) bool) func([]any) any {
 	return func(args []any) any {
 		a, ok := args[0].(string)
 		b, ok2 := args[1].(string)
@@ -53,7 +53,7 @@ func onTexts(f func(a, b string) bool) func([]any) any {
 	}
 }
 
-func onText(f func(string) any) func([]any) any {
+func onString(f func(string) any) func([]any) any {
 	return func(args []any) any {
 		s, ok := args[0].(string)
 		if !ok {

@@ -5,13 +5,12 @@ import (
 	"strings"
 )
 
-// Query is a query that has been read.
+// Query is a parsed query.
 type Query struct {
 	star  bool
 	value bool
 	count bool
-	// partial is a count as a query plan asks for it, whose result clients add to those of other
-	// partitions.
+	// partial marks a per-partition count from a query plan. The client sums these counts.
 	partial bool
 	items   []item
 	where   expression
@@ -24,20 +23,20 @@ type Query struct {
 	Skip, Limit int
 }
 
-// clauses are the texts of the parts of a query, without their keywords.
+// clauses holds the source text of each clause, without its keyword.
 type clauses struct{ selected, alias, where, order string }
 
 // item is one projected value.
 type item struct {
 	name string
 	expr expression
-	text string // of the expression
+	text string // source text
 }
 
-// Condition is a condition alone, as in a conditional patch.
+// Condition is a standalone filter, as in a conditional patch.
 type Condition struct{ where expression }
 
-// Parse reads a query.
+// Parse parses a query.
 func Parse(text string) (*Query, error) {
 	tokens, err := scan(text)
 	if err != nil {
@@ -64,7 +63,7 @@ func Parse(text string) (*Query, error) {
 	return q, nil
 }
 
-// ParseCondition reads "FROM c WHERE ...".
+// ParseCondition parses "FROM c WHERE ...".
 func ParseCondition(text string) (Condition, error) {
 	q, err := Parse("SELECT * " + text)
 	if err != nil {
@@ -89,7 +88,7 @@ const maxNesting = 200
 
 func (p *parser) peek() token { return p.tokens[p.at] }
 
-// since is the text from a token up to the one that was taken last.
+// since returns the source text from t through the last consumed token.
 func (p *parser) since(t token) string {
 	if end := p.tokens[max(0, p.at-1)].end; end > t.start {
 		return p.source[t.start:end]
@@ -105,7 +104,7 @@ func (p *parser) take() token {
 	return t
 }
 
-// accept takes the next token when it is the keyword or mark.
+// accept consumes the next token if it is the given keyword or symbol.
 func (p *parser) accept(text string) bool {
 	if p.peek().is(text) {
 		p.at++
@@ -127,7 +126,7 @@ func (p *parser) unexpected(t token) error {
 	if t.kind == wordToken && slices.Contains(unsupportedWords, strings.ToUpper(t.text)) {
 		return &Unsupported{Feature: strings.ToUpper(t.text)}
 	}
-	if t.kind == markToken && strings.Contains("+-*/%&|^~||?:{", t.text) {
+	if t.kind == symbolToken && strings.Contains("+-*/%&|^~||?:{", t.text) {
 		return &Unsupported{Feature: "the operator " + t.text}
 	}
 	return &SyntaxError{Near: t.text}
@@ -179,9 +178,9 @@ func (p *parser) partial(q *Query) error {
 	p.counting = true
 	e, err := p.expression()
 	q.items = []item{{expr: e}}
-	for _, mark := range []string{"}", "]"} {
+	for _, symbol := range []string{"}", "]"} {
 		if err == nil {
-			err = p.expect(mark)
+			err = p.expect(symbol)
 		}
 	}
 	return err
@@ -209,8 +208,7 @@ func (p *parser) selectItems(q *Query) error {
 	}
 }
 
-// nameOf is the member that a projected value gets without an alias; unnamed ones are filled in
-// later.
+// nameOf returns the default member name of a projected value, or "" if bind must generate one.
 func (p *parser) nameOf(e expression) string {
 	if path, ok := e.(*pathExpression); ok && len(path.steps) > 0 {
 		if name, ok := path.steps[len(path.steps)-1].(string); ok {
@@ -235,7 +233,7 @@ func (p *parser) fromClause(*Query) error {
 
 	p.alias = t.text
 	if p.peek().is(".") || p.peek().is("IN") {
-		return &Unsupported{Feature: "FROM over a part of the documents"}
+		return &Unsupported{Feature: "FROM with a subdocument"}
 	}
 
 	p.accept("AS")
@@ -244,7 +242,7 @@ func (p *parser) fromClause(*Query) error {
 		p.alias = p.take().text
 	}
 	if p.peek().is("IN") || p.peek().is(",") {
-		return &Unsupported{Feature: "FROM over a part of the documents"}
+		return &Unsupported{Feature: "FROM with a subdocument"}
 	}
 
 	return nil
@@ -301,7 +299,7 @@ func (p *parser) limitClause(q *Query) (err error) {
 	return err
 }
 
-// natural reads a number that is a count.
+// natural parses a non-negative integer.
 func (p *parser) natural() (int, error) {
 	t := p.take()
 	if t.kind == parameterToken {
@@ -313,8 +311,8 @@ func (p *parser) natural() (int, error) {
 	return 0, p.unexpected(t)
 }
 
-// bind checks that every path begins with the alias, which stands after the paths of the SELECT
-// clause.
+// bind checks that every path starts with the alias. It runs last because FROM declares the alias
+// after SELECT uses it.
 func (p *parser) bind(q *Query) error {
 	for _, path := range p.paths {
 		if path.root != p.alias && !strings.EqualFold(path.root, "root") {

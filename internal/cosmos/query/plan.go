@@ -7,21 +7,21 @@ import (
 	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
 )
 
-// orderFilter is where a client puts the condition by which it goes on after a page.
+// orderFilter is a placeholder that the SDK replaces with its resume condition.
 const orderFilter = "{documentdb-formattableorderbyquery-filter}"
 
-// Plan says how a client runs a query over several partitions: the query for each partition, and
-// how to join the results.
+// Plan describes how a client runs a cross-partition query: the per-partition query and how to
+// merge the results.
 type Plan struct {
 	// OrderBy is Ascending or Descending, or empty; OrderByPath is the path.
 	OrderBy, OrderByPath string
-	// Counts tells that the counts of the partitions are to be added.
+	// Counts is true if per-partition counts must be summed.
 	Counts bool
-	// Value tells that the results are those of SELECT VALUE.
+	// Value is true for SELECT VALUE.
 	Value bool
 	// Top, Offset and Limit are -1 where the query has none.
 	Top, Offset, Limit int
-	// Rewritten is the query for one partition, or "" for the query as it is.
+	// Rewritten is the per-partition query, or "" to use the original.
 	Rewritten string
 }
 
@@ -48,8 +48,8 @@ func (q *Query) Plan() Plan {
 	return p
 }
 
-// rewritten is the query for one partition. Ordered results carry what they are ordered by beside
-// their payload.
+// rewritten returns the per-partition query. Ordered results include their sort key next to the
+// payload.
 func (q *Query) rewritten() string {
 	var b strings.Builder
 	b.WriteString("SELECT ")
@@ -95,7 +95,7 @@ func conjunction(where string) string {
 	return "((" + where + ") AND (" + orderFilter + "))"
 }
 
-// selection is the SELECT clause as it was.
+// selection returns the original SELECT clause.
 func (q *Query) selection() string {
 	switch {
 	case q.star:
@@ -106,7 +106,7 @@ func (q *Query) selection() string {
 	return q.text.selected
 }
 
-// payload is what the SELECT clause makes of a document, as one expression.
+// payload returns the SELECT clause as a single expression.
 func (q *Query) payload() string {
 	switch {
 	case q.star:
@@ -121,7 +121,7 @@ func (q *Query) payload() string {
 	return "{" + strings.Join(members, ", ") + "}"
 }
 
-// Counted is the result of a count.
+// Counted returns the result value for a count of n.
 func (q *Query) Counted(n int) any {
 	if !q.partial {
 		return float64(n)

@@ -19,7 +19,7 @@ func object(t testing.TB, text string) *jsondoc.Object {
 	return o
 }
 
-func TestWhereLetsThroughOnlyWhatIsTrue(t *testing.T) {
+func TestMatches_RequiresTrue(t *testing.T) {
 	doc := object(t, `{"id":"a","n":3,"s":"Hello World","t":true,"nil":null,"list":[1,"x",{"y":2}],"o":{"in":{"x":"deep"}},"odd name":1}`)
 	params := map[string]any{"@n": 3.0, "@s": "Hello World", "@null": nil}
 	tests := []struct {
@@ -53,7 +53,7 @@ func TestWhereLetsThroughOnlyWhatIsTrue(t *testing.T) {
 	}
 }
 
-func TestProjections(t *testing.T) {
+func TestProject_AppliesSelectClause(t *testing.T) {
 	doc := object(t, `{"id":"a","n":3,"o":{"x":1}}`)
 	for text, want := range map[string]string{
 		"SELECT * FROM c":                             `{"id":"a","n":3,"o":{"x":1}}`,
@@ -82,7 +82,7 @@ func TestProjections(t *testing.T) {
 	}
 }
 
-func TestOrderRanksTypes(t *testing.T) {
+func TestCompare_OrdersByType(t *testing.T) {
 	docs := []*jsondoc.Object{
 		object(t, `{"id":"string","v":"a"}`), object(t, `{"id":"two","v":2}`), object(t, `{"id":"object","v":{}}`), object(t, `{"id":"true","v":true}`),
 		object(t, `{"id":"none"}`), object(t, `{"id":"null","v":null}`), object(t, `{"id":"false","v":false}`), object(t, `{"id":"list","v":[]}`), object(t, `{"id":"one","v":1}`),
@@ -108,7 +108,7 @@ func TestOrderRanksTypes(t *testing.T) {
 	require.Equal(t, up, ids("SELECT * FROM c ORDER BY c.v DESC"))
 }
 
-func TestWindows(t *testing.T) {
+func TestParse_TopOffsetLimit(t *testing.T) {
 	q, err := query.Parse("SELECT * FROM c ORDER BY c.x OFFSET 3 LIMIT 4")
 	require.NoError(t, err)
 	require.Equal(t, []int{3, 4}, []int{q.Skip, q.Limit})
@@ -121,7 +121,7 @@ func TestWindows(t *testing.T) {
 	require.False(t, q.Windowed())
 }
 
-func TestAQueryMayPinItsPartition(t *testing.T) {
+func TestPinned_FindsEqualityFilters(t *testing.T) {
 	paths := [][]string{{"a"}, {"b", "x"}}
 	params := map[string]any{"@b": 2.0}
 	for text, want := range map[string][]any{
@@ -140,7 +140,7 @@ func TestAQueryMayPinItsPartition(t *testing.T) {
 	}
 }
 
-func TestQueriesThatAreNotImplementedSaySo(t *testing.T) {
+func TestParse_ReportsUnsupportedFeatures(t *testing.T) {
 	for _, text := range []string{
 		"SELECT DISTINCT c.x FROM c", "SELECT * FROM c JOIN d IN c.d", "SELECT * FROM c IN c.lines", "SELECT * FROM c.lines", "SELECT VALUE SUM(c.x) FROM c",
 		"SELECT COUNT(1) FROM c", "SELECT * FROM c WHERE COUNT(1) = 1", "SELECT * FROM c GROUP BY c.x", "SELECT * FROM c WHERE c.x LIKE 'a%'", "SELECT * FROM c WHERE c.x + 1 = 2",
@@ -154,7 +154,7 @@ func TestQueriesThatAreNotImplementedSaySo(t *testing.T) {
 	}
 }
 
-func TestTextsThatAreNoQueries(t *testing.T) {
+func TestParse_ReportsSyntaxErrors(t *testing.T) {
 	for _, text := range []string{
 		"", "SELECT", "SELECT * FROM", "FROM c", "SELECT * FROM c WHERE", "SELECT * FROM c WHERE c.", "SELECT * FROM c WHERE c.x =", "SELECT * FROM c WHERE d.x = 1",
 		"SELECT * FROM c WHERE c.x = 'open", "SELECT * FROM c WHERE (c.x = 1", "SELECT * FROM c WHERE c.x IN ()", "SELECT * FROM c WHERE c.x IN (1", "SELECT * FROM c WHERE c.x NOT 1",
@@ -167,7 +167,7 @@ func TestTextsThatAreNoQueries(t *testing.T) {
 	}
 }
 
-func TestConditionsOfPatches(t *testing.T) {
+func TestParseCondition_FiltersDocuments(t *testing.T) {
 	c, err := query.ParseCondition("from c where c.state = 'open'")
 	require.NoError(t, err)
 	require.True(t, c.Matches(object(t, `{"state":"open"}`), nil))
@@ -176,7 +176,7 @@ func TestConditionsOfPatches(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestALongListDoesNotNestDeeply(t *testing.T) {
+func TestParse_LongInList(t *testing.T) {
 	q, err := query.Parse("SELECT * FROM c WHERE c.n IN (" + strings.Repeat("0,", 10000) + "1)")
 	require.NoError(t, err)
 	require.True(t, q.Matches(object(t, `{"n":1}`), nil))

@@ -12,14 +12,14 @@ type tokenKind int
 const (
 	endToken tokenKind = iota
 	wordToken
-	textToken
+	stringToken
 	numberToken
 	parameterToken
-	markToken
+	symbolToken
 )
 
-// token is a piece of a query. text is a word as written, the value of a string, or the mark; it
-// stands between two offsets of the query.
+// token is a lexical token. text is the word or symbol as written, or a string's value. start and
+// end are byte offsets in the query.
 type token struct {
 	kind       tokenKind
 	text       string
@@ -27,12 +27,12 @@ type token struct {
 	start, end int
 }
 
-// is reports whether the token is a keyword, in any case, or a mark.
+// is reports whether t is the given keyword (ignoring case) or symbol.
 func (t token) is(text string) bool {
-	return (t.kind == wordToken || t.kind == markToken) && strings.EqualFold(t.text, text)
+	return (t.kind == wordToken || t.kind == symbolToken) && strings.EqualFold(t.text, text)
 }
 
-// scan cuts a query into tokens, an end token last.
+// scan splits a query into tokens, ending with an endToken.
 func scan(s string) ([]token, error) {
 	var list []token
 	size := len(s)
@@ -54,7 +54,7 @@ func next(s string) (token, string, error) {
 	c, size := utf8.DecodeRuneInString(s)
 	switch {
 	case c == '\'' || c == '"':
-		return scanText(s)
+		return scanString(s)
 	case c >= '0' && c <= '9':
 		return scanNumber(s)
 	case c == '@':
@@ -70,11 +70,11 @@ func next(s string) (token, string, error) {
 
 	for _, m := range []string{"<=", ">=", "!=", "<>", "||"} {
 		if strings.HasPrefix(s, m) {
-			return token{kind: markToken, text: m}, s[len(m):], nil
+			return token{kind: symbolToken, text: m}, s[len(m):], nil
 		}
 	}
 
-	return token{kind: markToken, text: s[:size]}, s[size:], nil
+	return token{kind: symbolToken, text: s[:size]}, s[size:], nil
 }
 
 func isWord(c rune) bool { return c == '_' || c == '$' || unicode.IsLetter(c) || unicode.IsDigit(c) }
@@ -86,13 +86,13 @@ func wordLength(s string) int {
 	return len(s)
 }
 
-// scanText reads a string in either kind of quotes, with backslash escapes.
-func scanText(s string) (token, string, error) {
+// scanString scans a single- or double-quoted string with backslash escapes.
+func scanString(s string) (token, string, error) {
 	quote := s[0]
 	var b strings.Builder
 	for rest := s[1:]; rest != ""; {
 		if rest[0] == quote {
-			return token{kind: textToken, text: b.String()}, rest[1:], nil
+			return token{kind: stringToken, text: b.String()}, rest[1:], nil
 		}
 		c, _, tail, err := strconv.UnquoteChar(rest, quote)
 		if err != nil {

@@ -1,29 +1,29 @@
-# The official emulators of Service Bus and Cosmos DB, for those who have Docker. The embedded environment
-# (go run ./cmd/devenv) needs nothing but Go, starts at once and is stricter; these are a second opinion.
+# Microsoft's Service Bus and Cosmos DB emulators, as a cross-check that needs Docker. The embedded
+# emulators (go run ./cmd/devenv) need only Go, start immediately and are stricter.
 #
 #   docker compose -f testenv/compose.yaml up -d --wait
-#   curl -f http://127.0.0.1:5300/health && curl -f http://127.0.0.1:18080/ready     until both answer
+#   curl -f http://127.0.0.1:5300/health && curl -f http://127.0.0.1:18080/ready     until both succeed
 #   export SERVICEBUS_CONNECTION_STRING='Endpoint=sb://127.0.0.1;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true;'
 #   export COSMOS_ENDPOINT=http://127.0.0.1:8081
 #   export COSMOS_KEY='C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=='
 #   (run your program; make official does all of this for the assumption tests)
 #   docker compose -f testenv/compose.yaml down -v
 #
-# Ports are those of the embedded environment: 5672 AMQP, 5300 health and management, 8081 Cosmos DB. The health of
-# Cosmos DB is on 18080, since the worker's own is on 8080. Starting SQL Server
-# and both emulators takes about a minute and 4 GB of memory. ACCEPT_EULA=Y accepts the licences of SQL Server and of the
-# Service Bus emulator, which allow development and tests only.
+# The ports match devenv: 5672 AMQP, 5300 health and management, 8081 Cosmos DB. Cosmos DB health is
+# on 18080, because the worker uses 8080. SQL Server and both emulators need about a minute to start
+# and 4 GB of memory. ACCEPT_EULA=Y accepts the SQL Server and Service Bus emulator licences, which
+# permit only development and testing.
 #
-# Known faults, for which the end-to-end tests skip or differ:
-#   Service Bus  A message lives for an hour and a duplicate is remembered for five minutes at most, and deliveries end at
-#                ten: testenv/config.json keeps to that. Ten connections at a time. Nothing survives a restart. No
-#                identities: only the connection string. On amd64 a link that is idle for five minutes is cut although a
-#                handler works.
-#   Cosmos DB    A batch is not atomic: of two that create the same document, the loser's other documents can stay. If-Match
-#                inside a batch was ignored by older releases.
-#                No request charges and no 429. Limits (2 MB, 100 operations, one partition key)
-#                are not enforced. Indexing policies and updates of containers are ignored. Identities are not checked.
-#                Database and container must be made by the client: orderworker does not create them.
+# Known limitations, which the tests skip or work around:
+#   Service Bus  Message TTL is limited to 1 hour, duplicate detection to 5 minutes and deliveries
+#                to 10; testenv/config.json stays within these. At most 10 concurrent connections.
+#                No persistence. Connection string authentication only. On amd64, a link that is
+#                idle for 5 minutes is dropped even while a handler is running.
+#   Cosmos DB    Batches are not atomic: if two create the same document, the loser's other writes
+#                can remain. Older releases ignored If-Match in a batch. No request charges or 429s.
+#                Limits (2 MB, 100 operations, one partition key) are not enforced. Indexing
+#                policies and container updates are ignored. Identities are not checked.
+#                Create the database and container yourself; orderworker does not.
 name: orderworker
 
 services:
@@ -66,7 +66,7 @@ services:
       PORT: "8081"
       ENABLE_EXPLORER: "false"
       ENABLE_TELEMETRY: "false"
-      # The account document names this host, and the client goes where it says.
+      # Account metadata advertises this host, and the SDK connects to it.
       GATEWAY_PUBLIC_ENDPOINT: localhost
     ports:
       - "127.0.0.1:8081:8081"

@@ -27,13 +27,12 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// DefaultConfig is the configuration of Service Bus that is used unless another is given, in the
-// format of the official emulator.
+// DefaultConfig is the default Service Bus configuration, in the official emulator's format.
 //
 //go:embed config.json
 var DefaultConfig string
 
-// Options configure an environment. The zero value is the queue of [DefaultConfig] and the
+// Options configures an environment. The zero value selects the queue in [DefaultConfig] and the
 // container orders/orders.
 type Options struct {
 	// Config is a configuration in the format of the official emulator's Config.json. Defaults to
@@ -41,27 +40,27 @@ type Options struct {
 	Config io.Reader
 	// Entities, if set, replaces Config. The official emulator's limits do not apply to it.
 	Entities *servicebus.Config
-	// Queue is the queue of the worker, or the subscription as topic/Subscriptions/name. Defaults
-	// to the first queue, or else the first subscription.
+	// Queue is the worker's queue, or its subscription as topic/Subscriptions/name. Defaults to the
+	// first queue, or else the first subscription.
 	Queue string
-	// Adjust changes the queues of the configuration, for example to shorten their locks. It may be
-	// nil.
+	// Adjust, if set, modifies each queue and the worker's subscription, for example to shorten
+	// locks.
 	Adjust func(*servicebus.Queue)
-	// Database and Container hold the documents. Default to orders.
+	// Database and Container name the worker's container. Both default to orders.
 	Database, Container string
-	// PartitionKey is the path of the partition key. Defaults to /pk.
+	// PartitionKey is the partition key path. Defaults to /pk.
 	PartitionKey string
-	// DefaultTTL is the time to live of documents that have none of their own, in seconds; -1 is
-	// never. Defaults to -1.
+	// DefaultTTL is the container's default time to live, in seconds. Defaults to -1, which expires
+	// only documents that set a ttl.
 	DefaultTTL int
 	// ContainerSpec, if set, replaces Container, PartitionKey and DefaultTTL. Use it for
 	// hierarchical partition keys and unique keys.
 	ContainerSpec *cosmosdb.ContainerSpec
 	// Faults is the plan of injected faults. Defaults to none.
 	Faults *fault.Plan
-	// History records what happens. Defaults to a new log without a limit.
+	// History records every operation. Defaults to a new, unbounded log.
 	History *history.Log
-	// Broker and Account are further options of the two emulators. The fields above take precedence.
+	// Broker and Account hold additional emulator options. The fields above take precedence.
 	Broker  servicebus.Options
 	Account cosmosdb.Options
 }
@@ -74,14 +73,14 @@ type Env struct {
 	History *history.Log
 	// Queue is the configuration of the worker's queue.
 	Queue servicebus.Queue
-	// Database and Container hold the documents.
+	// Database and Container name the worker's container.
 	Database, Container string
 
 	servers *servers
 }
 
-// New makes an environment. Inside a testing/synctest bubble it must be made and closed in the
-// bubble. All invalid options are reported together.
+// New creates an environment. To use it in a testing/synctest bubble, create and close it inside
+// the bubble. All invalid options are reported together.
 func New(o Options) (*Env, error) {
 	if o.ContainerSpec == nil {
 		o.ContainerSpec = &cosmosdb.ContainerSpec{
@@ -133,7 +132,7 @@ func readQueues(o Options) (servicebus.Config, servicebus.Queue, error) {
 	}
 
 	o.Queue = cmp.Or(o.Queue, firstSource(config))
-	if topic, name, ok := strings.Cut(o.Queue, subscriptions); ok {
+	if topic, name, ok := strings.Cut(o.Queue, subscriptionsInfix); ok {
 		q, err := subscriptionOf(config, topic, name, o.Adjust)
 		return config, q, err
 	}
@@ -174,7 +173,7 @@ func firstSource(config servicebus.Config) string {
 	}
 	for _, t := range config.Topics {
 		if len(t.Subscriptions) > 0 {
-			return t.Name + subscriptions + t.Subscriptions[0].Name
+			return t.Name + subscriptionsInfix + t.Subscriptions[0].Name
 		}
 	}
 	return ""
@@ -188,7 +187,7 @@ func withDefaults(q *servicebus.Queue) servicebus.Queue {
 	return *q
 }
 
-// subscriptionOf returns a subscription of the configuration, adjusted, under its path.
+// subscriptionOf adjusts a subscription and returns its settings, with its full path as Name.
 func subscriptionOf(
 	config servicebus.Config,
 	topic, name string,
@@ -203,13 +202,13 @@ func subscriptionOf(
 			if adjust != nil {
 				adjust(q)
 			}
-			own := withDefaults(q)
-			own.Name = t.Name + subscriptions + q.Name
-			return own, nil
+			source := withDefaults(q)
+			source.Name = t.Name + subscriptionsInfix + q.Name
+			return source, nil
 		}
 	}
 
-	return servicebus.Queue{}, fmt.Errorf("the configuration has no subscription %q of a topic %q", name, topic)
+	return servicebus.Queue{}, fmt.Errorf("the configuration has no subscription %q in topic %q", name, topic)
 }
 
 func newAccount(o Options) (*cosmosdb.Account, error) {
@@ -234,14 +233,13 @@ func (e *Env) Stored() []string {
 	return ids
 }
 
-// Expect is what always holds in this environment, for [history.Check]: what is stored, and how
-// long locks last.
+// Expect returns the baseline for [history.Check]: the stored document IDs and the lock duration.
 func (e *Env) Expect() history.Expect {
 	return history.Expect{Stored: e.Stored(), LockDuration: e.Queue.LockDuration}
 }
 
-// Close stops serving, cuts all connections and waits for every goroutine of the environment. What
-// happened can still be read afterwards.
+// Close stops the servers, drops all connections and waits for the environment's goroutines. The
+// history and stored data remain readable.
 func (e *Env) Close() error {
 	err := e.servers.close()
 	e.Broker.Close()

@@ -76,7 +76,7 @@ func TestServe_UsesFreePortsAndStops(t *testing.T) {
 	require.Contains(t, env.Environ(), "SERVICEBUS_QUEUE=orders")
 
 	_, err = env.Serve(t.Context(), testenv.Addresses{})
-	require.ErrorContains(t, err, "serving already")
+	require.ErrorContains(t, err, "already serving")
 	require.NoError(t, env.Close())
 	for _, address := range []string{at.AMQP, at.Management, at.Cosmos} {
 		l, err := net.Listen("tcp", address)
@@ -84,7 +84,7 @@ func TestServe_UsesFreePortsAndStops(t *testing.T) {
 		require.NoError(t, l.Close())
 	}
 
-	require.NoError(t, env.Close(), "a second Close does no harm")
+	require.NoError(t, env.Close(), "Close is idempotent")
 }
 
 func TestServe_ReportsEveryPortInUse(t *testing.T) {
@@ -103,8 +103,8 @@ func TestServe_ReportsEveryPortInUse(t *testing.T) {
 	inUse := new(testenv.PortInUseError)
 	require.ErrorAs(t, err, &inUse)
 
-	_, err = env.Serve(t.Context(), testenv.Addresses{AMQP: "nowhere.invalid:1"})
-	require.ErrorContains(t, err, "Service Bus cannot listen on nowhere.invalid:1")
+	_, err = env.Serve(t.Context(), testenv.Addresses{AMQP: "127.0.0.1:99999"})
+	require.ErrorContains(t, err, "Service Bus cannot listen on 127.0.0.1:99999")
 	_, err = env.Serve(t.Context(), testenv.Addresses{})
 	require.NoError(t, err, "after a failure the environment can still serve")
 }
@@ -129,11 +129,11 @@ func TestNew_RejectsInvalidOptions(t *testing.T) {
 		options testenv.Options
 		want    string
 	}{
-		{"a configuration that is no JSON", testenv.Options{Config: strings.NewReader("{")}, "configuration"},
+		{"invalid JSON", testenv.Options{Config: strings.NewReader("{")}, "configuration"},
 		{"a configuration without queues", testenv.Options{Config: strings.NewReader(`{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[]}]}}`)}, "queue"},
-		{"a queue that is not there", testenv.Options{Config: strings.NewReader(two), Queue: "c"}, `no queue "c"`},
-		{"an impossible lock", testenv.Options{Adjust: func(q *servicebus.Queue) { q.LockDuration = time.Hour }}, "LockDuration"},
-		{"an impossible partition key", testenv.Options{PartitionKey: "pk"}, "pk"},
+		{"unknown queue", testenv.Options{Config: strings.NewReader(two), Queue: "c"}, `no queue "c"`},
+		{"invalid lock duration", testenv.Options{Adjust: func(q *servicebus.Queue) { q.LockDuration = time.Hour }}, "LockDuration"},
+		{"invalid partition key", testenv.Options{PartitionKey: "pk"}, "pk"},
 	}
 
 	for _, tt := range tests {
@@ -147,8 +147,8 @@ func TestNew_RejectsInvalidOptions(t *testing.T) {
 	require.NoError(t, err)
 	defer env.Close()
 
-	require.Equal(t, "b", env.Queue.Name, "names of queues do not depend on case")
-	require.Equal(t, time.Minute, env.Queue.LockDuration, "what a configuration leaves out has the default of the service")
+	require.Equal(t, "b", env.Queue.Name, "queue names are case-insensitive")
+	require.Equal(t, time.Minute, env.Queue.LockDuration, "omitted settings use Azure's defaults")
 	require.Equal(t, 10, env.Queue.MaxDeliveryCount)
 }
 

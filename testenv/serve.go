@@ -15,8 +15,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// Addresses are the addresses to listen on, as host:port. An empty one, and port 0, stand for a
-// free port on loopback.
+// Addresses holds listen addresses as host:port. An empty address selects a free loopback port, and
+// port 0 a free port.
 type Addresses struct {
 	// AMQP is Service Bus, plain AMQP 1.0 without TLS.
 	AMQP string
@@ -37,16 +37,15 @@ type servers struct {
 	errs       chan error
 }
 
-// Serve listens on the addresses until the environment is closed or ctx is done, and returns at
-// once with the addresses that it got. On an error nothing is left open. An environment can serve
-// once.
+// Serve serves in the background until the environment is closed or ctx is done, and returns the
+// bound addresses. On error, no listener is left open. An environment can be served only once.
 func (e *Env) Serve(ctx context.Context, wanted Addresses) (Addresses, error) {
-	d := e.servers
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	s := e.servers
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	if d.stop != nil {
-		return Addresses{}, errors.New("the environment is serving already")
+	if s.stop != nil {
+		return Addresses{}, errors.New("the environment is already serving")
 	}
 
 	listeners, err := listenAll([]endpoint{
@@ -62,31 +61,31 @@ func (e *Env) Serve(ctx context.Context, wanted Addresses) (Addresses, error) {
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	d.stop, d.errs = cancel, make(chan error, 2)
-	d.running.Go(func() {
+	s.stop, s.errs = cancel, make(chan error, 2)
+	s.running.Go(func() {
 		err := e.Broker.Serve(ctx, listeners[0])
-		if errors.Is(err, servicebus.ErrClosed) { // closed before it began, so that it never took the listener
+		if errors.Is(err, servicebus.ErrClosed) { // the broker closed before it took ownership of the listener
 			err = listeners[0].Close()
 		}
-		d.errs <- err
+		s.errs <- err
 	})
 
-	d.management = &http.Server{Handler: e.Broker.Handler(), ReadHeaderTimeout: 10 * time.Second}
-	d.running.Go(func() {
-		if err := d.management.Serve(listeners[1]); !errors.Is(err, http.ErrServerClosed) {
-			d.errs <- err
+	s.management = &http.Server{Handler: e.Broker.Handler(), ReadHeaderTimeout: 10 * time.Second}
+	s.running.Go(func() {
+		if err := s.management.Serve(listeners[1]); !errors.Is(err, http.ErrServerClosed) {
+			s.errs <- err
 			return
 		}
-		d.errs <- nil
+		s.errs <- nil
 	})
 
-	d.cosmos = e.Account.Serve(listeners[2])
-	d.served = Addresses{
+	s.cosmos = e.Account.Serve(listeners[2])
+	s.served = Addresses{
 		AMQP:       listeners[0].Addr().String(),
 		Management: listeners[1].Addr().String(),
 		Cosmos:     listeners[2].Addr().String(),
 	}
-	return d.served, nil
+	return s.served, nil
 }
 
 // An endpoint is a named address to listen on.
@@ -119,7 +118,7 @@ func listenAll(wanted []endpoint) ([]net.Listener, error) {
 	return nil, errors.Join(errs...)
 }
 
-// PortInUseError means that another program listens on an address already.
+// PortInUseError reports that a listen address is already in use.
 type PortInUseError struct {
 	// Door names the service.
 	Door    string
@@ -133,24 +132,24 @@ func (e *PortInUseError) Error() string {
 func (e *PortInUseError) Unwrap() error { return e.Cause }
 
 // close stops listening.
-func (d *servers) close() error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.stop == nil {
+func (s *servers) close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stop == nil {
 		return nil
 	}
-	d.stop()
-	return errors.Join(d.management.Close(), d.cosmos.Close())
+	s.stop()
+	return errors.Join(s.management.Close(), s.cosmos.Close())
 }
 
 // wait returns when all servers have stopped.
-func (d *servers) wait() error {
-	d.running.Wait()
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (s *servers) wait() error {
+	s.running.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	var errs []error
-	for len(d.errs) > 0 {
-		errs = append(errs, <-d.errs)
+	for len(s.errs) > 0 {
+		errs = append(errs, <-s.errs)
 	}
 	return errors.Join(errs...)
 }

@@ -6,21 +6,20 @@ import (
 	"time"
 )
 
-// A Setting is one variable of the worker's environment.
+// A Setting is one worker environment variable.
 type Setting struct{ Name, Value string }
 
-// String returns the setting as a process gets it: NAME=value.
+// String returns the setting as NAME=value.
 func (s Setting) String() string { return s.Name + "=" + s.Value }
 
-// Settings are the variables with which a worker on this machine finds the environment, the same
-// that it has in Azure, and what it should know of its queue. They are complete only after
-// [Env.Serve].
+// Settings returns the variables that connect a local worker to the emulators and describe its
+// queue. They have the same names as in Azure. Call [Env.Serve] first.
 func (e *Env) Settings() []Setting {
 	e.servers.mu.Lock()
 	at := e.servers.served
 	e.servers.mu.Unlock()
 	source := []Setting{{"SERVICEBUS_QUEUE", e.Queue.Name}}
-	if topic, subscription, ok := strings.Cut(e.Queue.Name, subscriptions); ok {
+	if topic, subscription, ok := strings.Cut(e.Queue.Name, subscriptionsInfix); ok {
 		source = []Setting{{"SERVICEBUS_TOPIC", topic}, {"SERVICEBUS_SUBSCRIPTION", subscription}}
 	}
 
@@ -37,17 +36,17 @@ func (e *Env) Settings() []Setting {
 	}...)
 }
 
-// subscriptions is between the names of a topic and of a subscription in the path of one.
-const subscriptions = "/Subscriptions/"
+// subscriptionsInfix separates the topic and subscription names in a path.
+const subscriptionsInfix = "/Subscriptions/"
 
-// SendsTo is where messages for the worker are sent to: its queue, or the topic of its
-// subscription.
+// SendsTo returns the entity to send the worker's messages to: its queue, or its subscription's
+// topic.
 func (e *Env) SendsTo() string {
-	to, _, _ := strings.Cut(e.Queue.Name, subscriptions)
+	to, _, _ := strings.Cut(e.Queue.Name, subscriptionsInfix)
 	return to
 }
 
-// duplicateWindow is how long the queue remembers a MessageId, zero when it does not.
+// duplicateWindow returns the queue's duplicate detection window, or zero if detection is off.
 func (e *Env) duplicateWindow() time.Duration {
 	if !e.Queue.RequiresDuplicateDetection {
 		return 0

@@ -1,11 +1,10 @@
-// Command conformance runs the emulator tests that azcosmos ships against the embedded Cosmos DB,
-// and the live tests that azservicebus ships against the embedded Service Bus.
+// Command conformance runs azcosmos's emulator tests against the embedded Cosmos DB, and
+// azservicebus's live tests against the embedded Service Bus.
 //
-// The tests are those of the versions in go.mod. They are copied from the module cache into a
-// temporary directory, where their addresses or their fixture are replaced, built, and run against
-// the services on free loopback ports. The last lines count what passed, failed and was skipped.
-// The exit code is 0 when every failure is in the list of known ones, 1 when another test failed or
-// every test was skipped, 2 when the tests could not be run.
+// It copies the SDK versions in go.mod from the module cache to a temporary directory, patches
+// their addresses and fixtures, and runs them against emulators on free loopback ports. It then
+// prints the pass, fail and skip counts. The exit code is 0 if all failures are known, 1 if another
+// test failed or none passed, and 2 if the tests could not run.
 //
 //	go run ./testenv/conformance [-v] [-run pattern]
 package main
@@ -25,18 +24,17 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	stop()
-	os.Exit(code) //nolint:forbidigo // this is a main, though not one below cmd
+	os.Exit(code) //nolint:forbidigo // main function outside cmd/
 }
 
-// The upstream tests that the embedded services do not pass, with the reason. README.md has the
-// same lists.
+// Known upstream test failures, with reasons. Keep README.md in sync.
 var (
-	knownOfAccounts = map[string]string{}
-	knownOfClients  = map[string]string{
-		"TestClientUsingCustomEndpoint":    "it wants the port of TLS, and the embedded Service Bus speaks plain AMQP",
-		"TestReceiveWithDifferentWaitTime": "it wants messages to trickle in, and here all are there at once",
+	knownCosmosFailures = map[string]string{}
+	knownClientFailures = map[string]string{
+		"TestClientUsingCustomEndpoint":    "needs TLS; the emulator serves plain AMQP",
+		"TestReceiveWithDifferentWaitTime": "expects gradual arrival; the emulator delivers all messages together",
 	}
-	knownOfAdministration = map[string]string{}
+	knownAdminFailures = map[string]string{}
 )
 
 // settings are the flags.
@@ -49,7 +47,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	var s settings
 	flags := flag.NewFlagSet("conformance", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.BoolVar(&s.verbose, "v", false, "show the output of the tests")
+	flags.BoolVar(&s.verbose, "v", false, "show test output")
 	flags.StringVar(&s.pattern, "run", "", "run only the tests whose name matches this regular expression")
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
 		return 0
@@ -57,14 +55,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 2
 	}
 
-	var all []measured
+	var all []suiteResult
 	for _, suite := range []struct {
 		title string
 		known map[string]string
 		open  func(context.Context) (subject, error)
-	}{{"azcosmos emulator tests", knownOfAccounts, openAccount},
-		{"azservicebus live tests", knownOfClients, openQueues(liveClients)},
-		{"azservicebus live tests of administration", knownOfAdministration, openQueues(liveAdministration)},
+	}{{"azcosmos emulator tests", knownCosmosFailures, openAccount},
+		{"azservicebus live tests", knownClientFailures, openQueues(liveClients)},
+		{"azservicebus live administration tests", knownAdminFailures, openQueues(liveAdministration)},
 	} {
 		m, err := measure(ctx, s, suite.title, suite.known, suite.open, stdout)
 		if err != nil {
@@ -77,8 +75,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return conclude(stdout, all)
 }
 
-// conclude reports on every suite that had tests to run. That none had is a mistake.
-func conclude(w io.Writer, all []measured) int {
+// conclude reports each suite that ran tests and returns the exit code. Running no tests at all is
+// an error.
+func conclude(w io.Writer, all []suiteResult) int {
 	code, ran := 0, false
 	for _, m := range all {
 		if len(m.results) > 0 {
@@ -87,14 +86,14 @@ func conclude(w io.Writer, all []measured) int {
 		}
 	}
 	if !ran {
-		fmt.Fprintln(w, "no test has such a name")
+		fmt.Fprintln(w, "no tests match -run")
 		return 2
 	}
 	return code
 }
 
-// report prints what became of each test that did not pass, and the count. It returns the exit
-// code. A suite of which every test was skipped says nothing, and is not green.
+// report prints the tests that did not pass and the totals, and returns the exit code. A suite in
+// which nothing passed counts as a failure.
 func report(w io.Writer, title string, results map[string]string, known map[string]string) int {
 	counts := map[string]int{}
 	code := 0
@@ -117,12 +116,12 @@ func report(w io.Writer, title string, results map[string]string, known map[stri
 		case outcome == skipped:
 			fmt.Fprintf(w, "skipped: %s\n", name)
 		case isKnown:
-			fmt.Fprintf(w, "passes now, take it off the list of known failures: %s\n", name)
+			fmt.Fprintf(w, "now passes; remove it from the known failures: %s\n", name)
 		}
 	}
 
 	if counts[passed] == 0 {
-		fmt.Fprintln(w, "NOTHING PASSED: this run says nothing")
+		fmt.Fprintln(w, "NOTHING PASSED: every test failed or was skipped")
 		code = 1
 	}
 

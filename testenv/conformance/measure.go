@@ -18,28 +18,28 @@ import (
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 )
 
-// maxRun bounds the run of all tests.
+// maxRun is the timeout for one suite.
 const maxRun = 5 * time.Minute
 
-// measured is what became of the tests of one suite.
-type measured struct {
+// suiteResult holds the outcomes of one suite.
+type suiteResult struct {
 	title   string
 	results map[string]string
 	known   map[string]string
 }
 
-// subject is something that upstream tests run against.
+// subject is an emulator under test.
 type subject interface {
-	// prepare copies and builds the tests below a directory.
+	// prepare copies the tests to dir and builds them.
 	prepare(ctx context.Context, dir string) (*suite, error)
-	// environ are the variables of the tests.
+	// environ returns the tests' environment variables.
 	environ() []string
 	refusals() []string
 	close() error
 }
 
-// measure runs one suite of upstream tests against its subject. A suite of which no test has a name
-// like the pattern has no results.
+// measure runs one upstream suite against its subject. The results are empty if no test matches the
+// pattern.
 func measure(
 	ctx context.Context,
 	s settings,
@@ -47,11 +47,11 @@ func measure(
 	known map[string]string,
 	open func(context.Context) (subject, error),
 	out io.Writer,
-) (m measured, err error) {
-	m = measured{title: title, known: known}
+) (m suiteResult, err error) {
+	m = suiteResult{title: title, known: known}
 	dir, err := os.MkdirTemp("", "conformance-")
 	if err != nil {
-		return m, fmt.Errorf("making a temporary directory: %w", err)
+		return m, fmt.Errorf("creating a temporary directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, removeAll(dir)) }()
 
@@ -98,7 +98,7 @@ func measure(
 	return m, nil
 }
 
-// run executes the tests and returns their output. That tests fail is no error.
+// run executes the tests and returns their output. Test failures are not errors.
 func (s *suite) run(ctx context.Context, environ []string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxRun)
 	defer cancel()
@@ -115,9 +115,9 @@ func (s *suite) run(ctx context.Context, environ []string) ([]byte, error) {
 	return output.Bytes(), nil
 }
 
-// doors are an account and its two gateways.
-type doors struct {
-	trusted      string // the file with the certificates
+// cosmosGateways serves an account through its routing and compute gateways.
+type cosmosGateways struct {
+	trusted      string // path of the certificate bundle
 	account      *cosmosdb.Account
 	servers      []*cosmosdb.Server
 	certificates []byte
@@ -144,7 +144,7 @@ func openAccount(context.Context) (subject, error) {
 		return nil, errors.Join(err, routing.Close(), compute.Close())
 	}
 
-	d := &doors{account: account, at: addresses{
+	d := &cosmosGateways{account: account, at: addresses{
 		routing:    fmt.Sprintf("localhost:%d", routing.Addr().(*net.TCPAddr).Port),
 		advertised: advertised,
 		compute:    fmt.Sprintf("localhost:%d", compute.Addr().(*net.TCPAddr).Port),
@@ -165,12 +165,12 @@ func openAccount(context.Context) (subject, error) {
 	return d, nil
 }
 
-func (d *doors) add(s *cosmosdb.Server) {
+func (d *cosmosGateways) add(s *cosmosdb.Server) {
 	d.servers = append(d.servers, s)
 	d.certificates = append(d.certificates, s.CertificatePEM()...)
 }
 
-func (d *doors) prepare(ctx context.Context, dir string) (*suite, error) {
+func (d *cosmosGateways) prepare(ctx context.Context, dir string) (*suite, error) {
 	d.trusted = filepath.Join(dir, "trusted.pem")
 	if err := os.WriteFile(d.trusted, d.certificates, 0o600); err != nil {
 		return nil, fmt.Errorf("writing the certificates: %w", err)
@@ -178,10 +178,12 @@ func (d *doors) prepare(ctx context.Context, dir string) (*suite, error) {
 	return prepare(ctx, dir, d.at)
 }
 
-func (d *doors) environ() []string  { return []string{"EMULATOR=true", "SSL_CERT_FILE=" + d.trusted} }
-func (d *doors) refusals() []string { return d.account.Refusals() }
+func (d *cosmosGateways) environ() []string {
+	return []string{"EMULATOR=true", "SSL_CERT_FILE=" + d.trusted}
+}
+func (d *cosmosGateways) refusals() []string { return d.account.Refusals() }
 
-func (d *doors) close() error {
+func (d *cosmosGateways) close() error {
 	var errs []error
 	for _, s := range d.servers {
 		errs = append(errs, s.Close())

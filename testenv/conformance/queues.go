@@ -21,15 +21,15 @@ const queueModule = "github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebu
 type livePackage struct {
 	dir   string
 	files []string
-	// live selects the tests that need a namespace, by their text.
+	// live matches the source of tests that need a namespace.
 	live *regexp.Regexp
-	// leftOut are tests that are not run.
-	leftOut []string
+	// excluded lists tests that are not run.
+	excluded []string
 }
 
 var (
-	// liveClients are the tests of clients, senders, receivers and sessions. The one about
-	// WebSockets is left out: it tries for most of a minute before it fails.
+	// liveClients covers clients, senders, receivers and sessions. The WebSocket test is excluded
+	// because it retries for most of a minute before it fails.
 	liveClients = livePackage{
 		dir: ".",
 		files: []string{
@@ -45,7 +45,7 @@ var (
 		live: regexp.MustCompile(
 			`\b(setupLiveTest|setupLiveTestWithSubscription|createQueue|createSubscription|newAdminClientForTest)\(`,
 		),
-		leftOut: []string{"TestNewClientWithWebsockets"},
+		excluded: []string{"TestNewClientWithWebsockets"},
 	}
 	// liveAdministration are the tests of the administration client.
 	liveAdministration = livePackage{
@@ -57,8 +57,8 @@ var (
 	}
 )
 
-// replacements turn the fixture of the live tests into ours: keys instead of identities, and plain
-// HTTP at our address.
+// replacements patches the live test fixture to use keys instead of identities, and plain HTTP to
+// the emulator.
 func (q *queueBroker) replacements() []replacement {
 	return []replacement{
 		{"internal/test/test_helpers.go", "if options.UseConnectionString {", "if true {"},
@@ -66,7 +66,7 @@ func (q *queueBroker) replacements() []replacement {
 	}
 }
 
-// prepare copies the module of azservicebus into dir, gives it our fixture, and builds its tests.
+// prepare copies the azservicebus module to dir, patches its fixture and builds its tests.
 func (q *queueBroker) prepare(ctx context.Context, dir string) (*suite, error) {
 	source, err := locate(ctx, queueModule)
 	if err != nil {
@@ -101,7 +101,7 @@ func (p livePackage) names(dir string) ([]string, error) {
 			return nil, fmt.Errorf("reading the upstream tests: %w", err)
 		}
 		for _, f := range strings.Split(string(text), "\nfunc ")[1:] {
-			if name := testName.FindStringSubmatch(f); name != nil && !slices.Contains(p.leftOut, name[1]) &&
+			if name := testName.FindStringSubmatch(f); name != nil && !slices.Contains(p.excluded, name[1]) &&
 				p.live.MatchString(f) {
 				names = append(names, name[1])
 			}
@@ -131,8 +131,7 @@ type queueBroker struct {
 func (q *queueBroker) environ() []string  { return q.settings }
 func (q *queueBroker) refusals() []string { return q.broker.Refusals() }
 
-// liveKeys are the keys whose connection strings the tests ask for, by the end of the variable's
-// name.
+// liveKeys maps the suffix of each connection string variable to the rights of its key.
 var liveKeys = map[string]servicebus.Rights{
 	"": servicebus.Manage, "_PREMIUM": servicebus.Manage, "_NO_MANAGE": servicebus.Listen | servicebus.Send,
 	"_SEND_ONLY": servicebus.Send, "_LISTEN_ONLY": servicebus.Listen,
@@ -151,21 +150,21 @@ func openQueues(tests livePackage) func(context.Context) (subject, error) {
 			return nil, err
 		}
 
-		doors, err := listenTwice()
+		listeners, err := listenTwice()
 		if err != nil {
 			b.Close()
 			return nil, err
 		}
 
 		ctx, stop := context.WithCancel(ctx)
-		go func() { _ = b.Serve(ctx, doors[0]) }()   // ends with the broker
-		server := &http.Server{Handler: b.Handler()} //nolint:gosec // on loopback, for one program
-		go func() { _ = server.Serve(doors[1]) }()   // ends with Close
+		go func() { _ = b.Serve(ctx, listeners[0]) }() // ends with the broker
+		server := &http.Server{Handler: b.Handler()}   //nolint:gosec // on loopback, for one program
+		go func() { _ = server.Serve(listeners[1]) }() // ends with Close
 		q := &queueBroker{
 			tests:  tests,
 			broker: b,
 			server: server,
-			admin:  doors[1].Addr().String(),
+			admin:  listeners[1].Addr().String(),
 			stop:   stop,
 			settings: []string{
 				"AZURE_RECORD_MODE=live", "SERVICEBUS_ENDPOINT=localhost", "SERVICEBUS_ENDPOINT_PREMIUM=localhost",
@@ -177,7 +176,7 @@ func openQueues(tests livePackage) func(context.Context) (subject, error) {
 				fmt.Sprintf(
 					"SERVICEBUS_CONNECTION_STRING%s=Endpoint=sb://%s;SharedAccessKeyName=key%s;SharedAccessKey=secret%s;UseDevelopmentEmulator=true",
 					name,
-					doors[0].Addr(),
+					listeners[0].Addr(),
 					name,
 					name,
 				),
@@ -189,15 +188,15 @@ func openQueues(tests livePackage) func(context.Context) (subject, error) {
 }
 
 func listenTwice() ([2]net.Listener, error) {
-	var doors [2]net.Listener
-	for i := range doors {
+	var listeners [2]net.Listener
+	for i := range listeners {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
-			return doors, fmt.Errorf("opening a port: %w", err)
+			return listeners, fmt.Errorf("opening a port: %w", err)
 		}
-		doors[i] = l
+		listeners[i] = l
 	}
-	return doors, nil
+	return listeners, nil
 }
 
 func (q *queueBroker) close() error {

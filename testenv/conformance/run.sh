@@ -1,3 +1,3 @@
 #!/bin/sh
-# Runs azcosmos' own emulator tests against the embedded Cosmos DB, from wherever it is called. README.md says more.
+# Runs the Azure SDKs' own tests against the embedded emulators. See README.md.
 cd "$(dirname "$0")/../.." && exec go run ./testenv/conformance "$@"

@@ -46,8 +46,7 @@ func prepare(ctx context.Context, dir string, at addresses) (*suite, error) {
 	return s, s.build(ctx)
 }
 
-// locate returns the directory of a module in the module cache, in the version that go.mod asks
-// for.
+// locate returns the module cache directory of the version in go.mod.
 func locate(ctx context.Context, module string) (string, error) {
 	if out, err := exec.CommandContext(ctx, "go", "mod", "download", module).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("downloading %s: %w\n%s", module, err, out)
@@ -60,7 +59,7 @@ func locate(ctx context.Context, module string) (string, error) {
 	return dir, nil
 }
 
-// replacement is one text in the upstream tests.
+// replacement is a text substitution in an upstream test file.
 type replacement struct{ file, old, new string }
 
 // redirect replaces the addresses. The address inside the tests' fake token stays.
@@ -89,7 +88,7 @@ func redirect(dir string, at addresses) error {
 	})
 }
 
-// replaceAll carries out replacements in a copy of a module, each of which must find something.
+// replaceAll applies replacements to a copy of a module. Each one must match.
 func replaceAll(dir, module string, list []replacement) error {
 	for _, r := range list {
 		path := filepath.Join(dir, r.file)
@@ -108,7 +107,7 @@ func replaceAll(dir, module string, list []replacement) error {
 	return nil
 }
 
-// replaceFile writes a file whose copy the module cache has left read-only.
+// replaceFile overwrites a file that may be read-only.
 func replaceFile(path string, text []byte) error {
 	if err := os.Remove(path); err != nil {
 		return fmt.Errorf("replacing an address in the upstream tests: %w", err)
@@ -143,7 +142,7 @@ func emulatorTests(dir string) ([]string, error) {
 	return names, nil
 }
 
-// build compiles the tests. The copy is a module of its own, with its own checksums.
+// build compiles the tests. The copy is a separate module with its own go.sum.
 func (s *suite) build(ctx context.Context) error {
 	build := exec.CommandContext(ctx, "go", "test", "-c", "-o", s.binary, ".")
 	build.Dir = s.dir
@@ -163,8 +162,7 @@ const (
 
 var outcomeLine = regexp.MustCompile(`(?m)^--- (PASS|FAIL|SKIP): (Test\w+) `)
 
-// outcomes reads the verbose output of a test binary. A test that has no outcome there did not
-// pass.
+// outcomes parses verbose test output. A test with no result line counts as failed.
 func outcomes(tests []string, output []byte) map[string]string {
 	results := map[string]string{}
 	for _, name := range tests {

@@ -9,14 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOutcomesAreReadFromVerboseOutput(t *testing.T) {
+func TestOutcomes_ParsesVerboseOutput(t *testing.T) {
 	output := []byte("=== RUN   TestA\n--- PASS: TestA (0.00s)\n=== RUN   TestB\n    --- PASS: TestB/sub (0.00s)\n" +
 		"--- FAIL: TestB (0.01s)\n--- SKIP: TestC (0.00s)\n--- PASS: TestOther (0.00s)\n=== RUN   TestD\npanic: boom\n")
 	require.Equal(t, map[string]string{"TestA": passed, "TestB": failed, "TestC": skipped, "TestD": failed},
 		outcomes([]string{"TestA", "TestB", "TestC", "TestD"}, output))
 }
 
-func TestTheReportFailsOnlyForUnknownFailures(t *testing.T) {
+func TestReport_ExitCodeAndSummary(t *testing.T) {
 	tests := []struct {
 		name    string
 		results map[string]string
@@ -25,13 +25,13 @@ func TestTheReportFailsOnlyForUnknownFailures(t *testing.T) {
 	}{
 		{"all pass", map[string]string{"TestA": passed}, 0, "azcosmos emulator tests: 1 passed, 0 failed, 0 skipped of 1\n"},
 		{"all are skipped", map[string]string{"TestA": skipped}, 1,
-			"skipped: TestA\nNOTHING PASSED: this run says nothing\nazcosmos emulator tests: 0 passed, 0 failed, 1 skipped of 1\n"},
+			"skipped: TestA\nNOTHING PASSED: every test failed or was skipped\nazcosmos emulator tests: 0 passed, 0 failed, 1 skipped of 1\n"},
 		{"only a known failure", map[string]string{"TestKnown": failed}, 1,
-			"known failure: TestKnown: because\nNOTHING PASSED: this run says nothing\nazcosmos emulator tests: 0 passed, 1 failed, 0 skipped of 1\n"},
+			"known failure: TestKnown: because\nNOTHING PASSED: every test failed or was skipped\nazcosmos emulator tests: 0 passed, 1 failed, 0 skipped of 1\n"},
 		{"another failure", map[string]string{"TestA": failed, "TestB": skipped}, 1,
-			"FAILED: TestA\nskipped: TestB\nNOTHING PASSED: this run says nothing\nazcosmos emulator tests: 0 passed, 1 failed, 1 skipped of 2\n"},
+			"FAILED: TestA\nskipped: TestB\nNOTHING PASSED: every test failed or was skipped\nazcosmos emulator tests: 0 passed, 1 failed, 1 skipped of 2\n"},
 		{"a known failure that passes", map[string]string{"TestKnown": passed}, 0,
-			"passes now, take it off the list of known failures: TestKnown\nazcosmos emulator tests: 1 passed, 0 failed, 0 skipped of 1\n"},
+			"now passes; remove it from the known failures: TestKnown\nazcosmos emulator tests: 1 passed, 0 failed, 0 skipped of 1\n"},
 	}
 
 	for _, tt := range tests {
@@ -43,7 +43,7 @@ func TestTheReportFailsOnlyForUnknownFailures(t *testing.T) {
 	}
 }
 
-func TestAddressesAreReplacedAndOthersStay(t *testing.T) {
+func TestRedirect_ReplacesOnlyEndpoints(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o444))
@@ -62,7 +62,7 @@ func TestAddressesAreReplacedAndOthersStay(t *testing.T) {
 	require.ErrorContains(t, redirect(dir, addresses{}), "no longer has")
 }
 
-func TestEmulatorTestsAreFoundByFile(t *testing.T) {
+func TestEmulatorTests_FindsTestsByFile(t *testing.T) {
 	dir := t.TempDir()
 	_, err := emulatorTests(dir)
 	require.ErrorContains(t, err, "no emulator tests")
@@ -73,7 +73,7 @@ func TestEmulatorTestsAreFoundByFile(t *testing.T) {
 	require.Equal(t, []string{"TestA", "TestB"}, names)
 }
 
-func TestBadArgumentsEndWithTwo(t *testing.T) {
+func TestRun_UsageErrorExitsWith2(t *testing.T) {
 	var out, errs bytes.Buffer
 	require.Equal(t, 2, run(t.Context(), []string{"-nonsense"}, &out, &errs))
 	require.Contains(t, errs.String(), "nonsense")

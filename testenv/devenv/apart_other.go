@@ -4,5 +4,5 @@ package devenv
 
 import "os/exec"
 
-// apart does nothing where there are no groups of processes.
-func apart(*exec.Cmd) {}
+// setProcessGroup does nothing on platforms without process groups.
+func setProcessGroup(*exec.Cmd) {}

@@ -7,7 +7,6 @@ import (
 	"syscall"
 )
 
-// apart starts a process in a group of its own, so that Ctrl-C on the terminal reaches this program
-// alone, which then asks the worker to end. The worker would take a second signal for the wish to
-// end at once.
-func apart(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
+// setProcessGroup gives cmd its own process group, so Ctrl-C reaches only devenv, which then stops
+// the worker. Otherwise the worker would get two signals and exit without draining.
+func setProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }

@@ -44,7 +44,7 @@ func (s system) terminal() bool {
 	return isFile && term.IsTerminal(int(f.Fd()))
 }
 
-func (s system) say(format string, args ...any) { fmt.Fprintf(s.stdout, format+"\n", args...) }
+func (s system) printLine(format string, args ...any) { fmt.Fprintf(s.stdout, format+"\n", args...) }
 
 // usageError is a mistake in the command line.
 type usageError struct{ err error }

@@ -37,7 +37,7 @@ func served(t *testing.T, args ...string) (*testenv.Env, string) {
 
 	at, err := env.Serve(t.Context(), testenv.Addresses{})
 	require.NoError(t, err)
-	o.introduce(&out, env, at)
+	o.printIntro(&out, env, at)
 	return env, string(out)
 }
 
@@ -85,7 +85,7 @@ func TestServe_StartsFromTopicOnlyConfig(t *testing.T) {
 		"SERVICEBUS_TOPIC": "events", "SERVICEBUS_SUBSCRIPTION": "billing", "SERVICEBUS_SESSIONS": "true",
 		"WORKER_MAX_DELIVERY_COUNT": "20", "WORKER_MESSAGE_TTL": "336h0m0s",
 	})
-	require.Contains(t, printed, "Topics[0].Properties.MaxDeliveryCount: is not known")
+	require.Contains(t, printed, "Topics[0].Properties.MaxDeliveryCount: unknown member")
 }
 
 func TestServe_OverridesApplyToEverySubscription(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 // redelivered quickly.
 const demoLock = 5 * time.Second
 
-// demoLimit bounds each step. Only a failure takes so long.
+// demoLimit is the timeout for each step.
 const demoLimit = 60 * time.Second
 
 func newDemo(sys system) *cobra.Command {
@@ -46,8 +46,8 @@ func runDemo(ctx context.Context, p programs, sys system) error {
 		return missing
 	}
 
-	sys.say("Running real workers against local Service Bus and Cosmos DB emulators.")
-	sys.say("Unlike in the templates, locks last %v and broker duplicate detection is off, so every copy arrives.",
+	sys.printLine("Running real workers against local Service Bus and Cosmos DB emulators.")
+	sys.printLine("Unlike in the templates, locks last %v and broker duplicate detection is off, so every copy arrives.",
 		demoLock)
 	return withDemo(ctx, sys, p, creates, func(orders *demo) error {
 		err := orders.play(ctx, orders.newOrders, orders.repeats, orders.crash)
@@ -56,7 +56,7 @@ func runDemo(ctx context.Context, p programs, sys system) error {
 		}
 
 		if missing != nil {
-			sys.say("\nSkipping the round that updates documents: %v.", missing)
+			sys.printLine("\nSkipping the round that updates documents: %v.", missing)
 		} else {
 			err = withDemo(ctx, sys, p, changes,
 				func(changes *demo) error { return changes.play(ctx, changes.firstChanges, changes.laterChanges) })
@@ -80,8 +80,8 @@ type demo struct {
 
 // withDemo calls f and then stops the workers. Their logs are kept after a failure, but not after
 // an interruption.
-func withDemo(ctx context.Context, sys system, p programs, does work, f func(*demo) error) (err error) {
-	e, err := newEnv(sys, p, does, demoLock, nil, "WORKER_DRAIN_TIMEOUT=5s", "WORKER_RETRY_DEFER=true")
+func withDemo(ctx context.Context, sys system, p programs, kind work, f func(*demo) error) (err error) {
+	e, err := newEnv(sys, p, kind, demoLock, nil, "WORKER_DRAIN_TIMEOUT=5s", "WORKER_RETRY_DEFER=true")
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func withDemo(ctx context.Context, sys system, p programs, does work, f func(*de
 	stopped := e.stop()
 	interrupted := ctx.Err() != nil
 	if stopped != nil || failed != nil && !interrupted {
-		sys.say("Worker logs are in %s", e.logs())
+		sys.printLine("Worker logs are in %s", e.logs())
 		return errors.Join(failed, stopped)
 	}
 
@@ -109,7 +109,7 @@ func (d *demo) play(ctx context.Context, steps ...func(context.Context) error) e
 		return err
 	}
 
-	d.sys.say("")
+	d.sys.printLine("")
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (d *demo) play(ctx context.Context, steps ...func(context.Context) error) e
 		return d.withEvidence(err)
 	}
 
-	d.sys.say("%d invariants hold over %d events: no message was lost, applied twice or partly applied.",
+	d.sys.printLine("%d invariants hold over %d events: no message was lost, applied twice or partly applied.",
 		len(report), len(run.Events))
 	return nil
 }
@@ -177,7 +177,7 @@ func (d *demo) send(ctx context.Context, messages ...*demoMessage) error {
 	return nil
 }
 
-// arrived are the events of all messages that were sent.
+// arrived returns the events of all successful sends.
 func (d *demo) arrived() []history.Event {
 	var sent []history.Event
 	for _, e := range d.History.Events() {
@@ -188,13 +188,12 @@ func (d *demo) arrived() []history.Event {
 	return sent
 }
 
-// wait returns when every message is settled, or with an error when that takes too long or a worker
-// dies.
+// wait blocks until every message is settled. It returns an error on timeout or if a worker exits.
 func (d *demo) wait(ctx context.Context, messages ...*demoMessage) error {
 	limited, cancel := context.WithTimeout(ctx, demoLimit)
 	defer cancel()
 
-	done, err := every(limited, 20*time.Millisecond, func() (bool, error) {
+	done, err := poll(limited, 20*time.Millisecond, func() (bool, error) {
 		messages = slices.DeleteFunc(messages,
 			func(m *demoMessage) bool { return m.outcome(d.History.Events()) != nil })
 		_, err := d.fleet.alive()
@@ -214,36 +213,36 @@ func (d *demo) wait(ctx context.Context, messages ...*demoMessage) error {
 // report prints each outcome and returns the number of unexpected ones.
 func (d *demo) report() (wrong int) {
 	events := d.History.Events()
-	d.sys.say("")
+	d.sys.printLine("")
 	for _, m := range d.sent {
 		o := m.outcome(events)
 		text, why := o.summary(), m.why
 		if o != nil && !o.completed {
 			why = d.description(m.sequence)
 		}
-		if mistake := m.wrong(o); mistake != "" {
-			text = "WRONG: " + mistake
+		if mismatch := m.mismatch(o); mismatch != "" {
+			text = "WRONG: " + mismatch
 			wrong++
 		}
-		d.sys.say("%-6s %s\n       %s: %s", m.ID, m.what, text, why)
+		d.sys.printLine("%-6s %s\n       %s: %s", m.ID, m.what, text, why)
 	}
 
-	d.sys.say("")
+	d.sys.printLine("")
 	return wrong
 }
 
 // stayUp keeps everything running and reports each further message, until Ctrl-C.
 func (d *demo) stayUp(ctx context.Context) error {
-	d.sys.say("\nThe worker keeps running until Ctrl-C. Try it from another terminal:\n")
+	d.sys.printLine("\nThe worker keeps running until Ctrl-C. Try it from another terminal:\n")
 	printExports(d.sys.stdout, d.Env, d.at)
 	worker := workerCommand()
-	d.sys.say("")
-	d.sys.say(
+	d.sys.printLine("")
+	d.sys.printLine(
 		"echo '{\"message_id\":\"2001\",\"body\":{\"orderId\":\"2001\",\"amount\":5}}' | %s send   # send it "+
 			"twice, then change the amount",
 		worker)
-	d.sys.say("%s deadletter list   # dead letters and their verdicts", worker)
-	d.sys.say("curl -s http://%s/queues   # message counts\n", d.at.Management)
+	d.sys.printLine("%s deadletter list   # dead letters and their verdicts", worker)
+	d.sys.printLine("curl -s http://%s/queues   # message counts\n", d.at.Management)
 
 	stopUI, err := d.fleet.serveUI(d.sys.stdout)
 	if err != nil {
@@ -256,11 +255,11 @@ func (d *demo) stayUp(ctx context.Context) error {
 		shown[m.sequence] = true
 	}
 
-	_, err = every(ctx, 100*time.Millisecond, func() (bool, error) {
+	_, err = poll(ctx, 100*time.Millisecond, func() (bool, error) {
 		for _, e := range d.arrived() {
 			if o := outcomeOf(d.History.Events(), e.Sequence, e.Key); o != nil && !shown[e.Sequence] {
 				shown[e.Sequence] = true
-				d.sys.say("  %s: %s %s", e.Key, o.summary(), d.description(e.Sequence))
+				d.sys.printLine("  %s: %s %s", e.Key, o.summary(), d.description(e.Sequence))
 			}
 		}
 		_, err := d.fleet.alive()
@@ -270,6 +269,6 @@ func (d *demo) stayUp(ctx context.Context) error {
 		return errors.Join(errors.New("the worker exited"), err)
 	}
 
-	d.sys.say("\nStopping.")
+	d.sys.printLine("\nStopping.")
 	return nil
 }

@@ -24,24 +24,24 @@ import (
 	"github.com/orderworker/orderworker/testenv"
 )
 
-// roleVariable makes this test program behave like a worker of a certain kind, see TestMain.
+// roleVariable selects the fake worker that the test binary runs as. See TestMain.
 const roleVariable = "TEST_ROLE"
 
-// TestMain lets the test program play workers that are not what they should be.
+// TestMain lets the test binary act as a faulty worker.
 func TestMain(m *testing.M) {
 	switch os.Getenv(roleVariable) {
 	case "":
 		os.Exit(m.Run())
 	case "broken":
-		os.Stderr.WriteString("SERVICEBUS_QUEUE: it is Monday\n")
+		os.Stderr.WriteString("SERVICEBUS_QUEUE: invalid value\n")
 		os.Exit(2)
-	case "careless":
-		careless()
+	case "lossy":
+		runLossyWorker()
 	}
 }
 
-// careless is a worker that completes whatever it gets and stores nothing.
-func careless() {
+// runLossyWorker completes every message without storing anything.
+func runLossyWorker() {
 	client, err := azservicebus.NewClientFromConnectionString(os.Getenv("SERVICEBUS_CONNECTION_STRING"), nil)
 	if err != nil {
 		os.Exit(1)
@@ -90,22 +90,22 @@ func call(t *testing.T, ctx context.Context, environ []string, args ...string) (
 	return code, output{out}.String(), errs.String()
 }
 
-// withWorkers builds the workers' programs as they are, and returns the arguments with them.
+// withWorkers builds the real workers and appends their paths to args.
 func withWorkers(t *testing.T, args ...string) []string {
 	t.Helper()
-	folder := t.TempDir()
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", folder+string(filepath.Separator), "../../cmd/orderworker", "../../cmd/shop").CombinedOutput()
+	dir := t.TempDir()
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", dir+string(filepath.Separator), "../../cmd/orderworker", "../../cmd/shop").CombinedOutput()
 	require.NoError(t, err, string(out))
-	return append(args, "--worker", filepath.Join(folder, "orderworker"), "--shop", filepath.Join(folder, "shop"))
+	return append(args, "--worker", filepath.Join(dir, "orderworker"), "--shop", filepath.Join(dir, "shop"))
 }
 
-// playing are arguments with which this test program plays both workers.
-func playing(args ...string) []string {
+// withFakeWorkers appends flags that use the test binary as both workers.
+func withFakeWorkers(args ...string) []string {
 	return append(args, "--worker", os.Args[0], "--shop", os.Args[0])
 }
 
 func TestDemo_ShowsEveryOutcome(t *testing.T) {
-	// Variables that point somewhere else do not mislead the worker.
+	// Inherited service variables must not reach the worker.
 	environ := append(os.Environ(), "SERVICEBUS_NAMESPACE_FQDN=shop.servicebus.windows.net", "WORKER_NONSENSE=1")
 	code, out, errs := call(t, t.Context(), environ, withWorkers(t, "demo")...)
 	require.Zero(t, code, "%s\n%s", out, errs)
@@ -146,8 +146,8 @@ func TestTorture_RealWorkerKeepsInvariants(t *testing.T) {
 
 func TestTorture_DetectsLostMessages(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	environ := append(os.Environ(), roleVariable+"=careless")
-	code, out, errs := call(t, t.Context(), environ, playing("torture", "--minutes", "0.02", "--seed", "1")...)
+	environ := append(os.Environ(), roleVariable+"=lossy")
+	code, out, errs := call(t, t.Context(), environ, withFakeWorkers("torture", "--minutes", "0.02", "--seed", "1")...)
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, errs, "broken promise", out)
 	require.Contains(t, errs, "Repeat with: devenv torture --minutes 0.02 --seed 1")
@@ -160,13 +160,13 @@ func TestFleet_ReportsStartupError(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	environ := append(os.Environ(), roleVariable+"=broken")
 	for _, command := range [][]string{{"demo"}, {"torture", "--minutes", "0.1"}} {
-		code, _, errs := call(t, t.Context(), environ, playing(command...)...)
+		code, _, errs := call(t, t.Context(), environ, withFakeWorkers(command...)...)
 		require.Equal(t, exitFailure, code, command)
-		require.Contains(t, errs, "it is Monday", command)
+		require.Contains(t, errs, "invalid value", command)
 	}
 }
 
-// interrupting is a person who ends the program as soon as a word is shown.
+// interrupting simulates Ctrl-C as soon as a given string is printed.
 type interrupting struct {
 	io.Writer
 	at   string
@@ -181,16 +181,16 @@ func (w interrupting) Write(p []byte) (int, error) {
 }
 
 func TestDemo_InterruptCleansUp(t *testing.T) {
-	folder := t.TempDir()
-	t.Setenv("TMPDIR", folder)
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
 	ctx, stop := context.WithCancel(t.Context())
 	var out, errs bytes.Buffer
-	environ := append(os.Environ(), roleVariable+"=careless")
-	code := run(ctx, playing("demo"), system{environ: environ, stdout: interrupting{&out, "Worker 1 starts", stop}, stderr: &errs})
+	environ := append(os.Environ(), roleVariable+"=lossy")
+	code := run(ctx, withFakeWorkers("demo"), system{environ: environ, stdout: interrupting{&out, "Worker 1 starts", stop}, stderr: &errs})
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, errs.String(), "interrupted")
 	require.NotContains(t, out.String(), "Worker logs")
-	left, err := os.ReadDir(folder)
+	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Empty(t, left)
 }
@@ -221,7 +221,7 @@ func TestServe_RunsUntilStopped(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, sender.SendMessage(t.Context(), &azservicebus.Message{Body: []byte("{}")}, nil))
 
-	// What is refused shows on the terminal, once.
+	// An unsupported request is printed only once.
 	for range 2 {
 		nc, err := net.Dial("tcp", strings.TrimPrefix(servicebusAddress.FindString(text), "sb://"))
 		require.NoError(t, err)
@@ -252,9 +252,9 @@ var servicebusAddress = regexp.MustCompile(`sb://[0-9.:]+`)
 
 func TestRefusals_AreDeduplicatedAndBounded(t *testing.T) {
 	var out writer
-	r := &refusals{out: &out, told: map[string]bool{}}
+	r := &refusals{out: &out, printed: map[string]bool{}}
 	for i := range 3 * maxRefusals {
-		r.tell("Cosmos DB", fmt.Sprint("JOIN ", i/2))
+		r.report("Cosmos DB", fmt.Sprint("JOIN ", i/2))
 	}
 	require.Equal(t, maxRefusals+1, strings.Count(string(out), "\n"))
 	require.Contains(t, string(out), "unsupported request: Cosmos DB: JOIN 0\n")
@@ -270,7 +270,7 @@ func TestServe_UsesOfficialPorts(t *testing.T) {
 	require.Equal(t, testenv.Addresses{AMQP: "[::1]:6672", Management: "[::1]:6300", Cosmos: "[::1]:9081"}, at)
 }
 
-// exports reads what the environment tells people to paste.
+// exports parses the export lines that devenv prints.
 func exports(text string) map[string]string {
 	values := map[string]string{}
 	for _, m := range regexp.MustCompile(`(?m)^export (\w+)='(.*)'$`).FindAllStringSubmatch(text, -1) {
@@ -291,18 +291,18 @@ func TestRun_ExplainsUsageErrors(t *testing.T) {
 	}{
 		{"an unknown command", []string{"tortuer"}, exitUsage, `no argument "tortuer"`},
 		{"an unknown flag", []string{"demo", "--fast"}, exitUsage, "See devenv demo --help"},
-		{"an argument too many", []string{"demo", "now"}, exitUsage, `no argument "now"`},
-		{"a port that does not exist", []string{"--port-offset", "60000"}, exitUsage, "from 0 to 57454"},
-		{"a configuration that is not there", []string{"--config", filepath.Join(empty, "none.json")}, exitUsage, "--config"},
+		{"extra argument", []string{"demo", "now"}, exitUsage, `no argument "now"`},
+		{"port out of range", []string{"--port-offset", "60000"}, exitUsage, "from 0 to 57454"},
+		{"missing configuration file", []string{"--config", filepath.Join(empty, "none.json")}, exitUsage, "--config"},
 		{"a configuration without a queue", []string{"--config", wrong}, exitUsage, "queue"},
 		{"a queue that does not exist", []string{"--queue", "invoices"}, exitUsage, `no queue "invoices"`},
-		{"a lock that no queue can have", []string{"--lock-duration", "1h"}, exitUsage, "LockDuration"},
-		{"a worker that is not there", []string{"demo", "--worker", filepath.Join(empty, "none")}, exitFailure, "--worker"},
-		{"a worker that is a folder", []string{"demo", "--worker", empty}, exitFailure, "is a directory"},
+		{"lock duration too long", []string{"--lock-duration", "1h"}, exitUsage, "LockDuration"},
+		{"missing worker", []string{"demo", "--worker", filepath.Join(empty, "none")}, exitFailure, "--worker"},
+		{"worker is a directory", []string{"demo", "--worker", empty}, exitFailure, "is a directory"},
 		{"a worker that was not built", []string{"torture"}, exitFailure, "make build"},
-		{"no time", []string{"torture", "--minutes", "0"}, exitUsage, "--minutes"},
+		{"zero duration", []string{"torture", "--minutes", "0"}, exitUsage, "--minutes"},
 		{"no workers", []string{"torture", "--workers", "0"}, exitUsage, "--workers"},
-		{"no messages", []string{"torture", "--rate", "0"}, exitUsage, "--rate"},
+		{"zero rate", []string{"torture", "--rate", "0"}, exitUsage, "--rate"},
 	}
 
 	for _, tt := range tests {

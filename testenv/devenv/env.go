@@ -17,38 +17,38 @@ import (
 	"github.com/orderworker/orderworker/testenv/traffic"
 )
 
-// env is an embedded environment and workers of one program on it.
+// env combines the emulators with the workers of one round.
 type env struct {
 	*testenv.Env
 	at    testenv.Addresses
 	fleet *fleet
 	work  work
-	// next are the workers that consume what those of fleet send, or the other consumer of the
-	// topic. It may be nil.
+	// next is the downstream consumer of fleet's messages, or the topic's second consumer. It may
+	// be nil.
 	next *fleet
-	// provider is where orders are charged. It may be nil.
+	// provider is the payment provider. It may be nil.
 	provider *provider
 }
 
-// work is what the workers do.
+// work selects a round's workload.
 type work int
 
-// Each does what the one before does, but creates is of another program.
+// Each shop workload includes the previous one.
 const (
 	creates work = iota // orderworker creates orders
-	changes             // shop changes documents too, and each message has an inbox record of its own
-	sends               // and sends messages
-	claims              // and claims messages, and charges orders at a provider
+	changes             // shop also updates documents, with a separate inbox record per message
+	sends               // shop also sends messages
+	claims              // shop also claims messages and charges a payment provider
 )
 
-// subscribes is the work of orderworker for two consumers of a topic.
+// subscribes runs orderworker as two consumers of a topic.
 const subscribes work = -1
 
 // newEnv serves an environment without duplicate detection, so that every copy reaches the workers.
 func newEnv(
 	sys system,
 	p programs,
-	does work,
+	kind work,
 	lock time.Duration,
 	faults *fault.Plan,
 	settings ...string,
@@ -57,9 +57,9 @@ func newEnv(
 		q.LockDuration, q.RequiresDuplicateDetection = lock, false
 	}}
 	switch {
-	case does == subscribes:
+	case kind == subscribes:
 		options.Config, options.Queue = strings.NewReader(topicConfig), "order-events/Subscriptions/billing"
-	case does >= sends:
+	case kind >= sends:
 		options.Config = strings.NewReader(traffic.Config)
 	}
 
@@ -68,7 +68,7 @@ func newEnv(
 		return nil, err
 	}
 
-	e := &env{Env: embedded, work: does}
+	e := &env{Env: embedded, work: kind}
 	if e.at, err = embedded.Serve(context.Background(), testenv.Addresses{}); err == nil {
 		err = e.addFleets(sys, p,
 			append(append(embedded.Environ(), "WORKER_HEALTH_ADDRESS=off", "WORKER_RETRY_SPREAD=1s"), settings...))
@@ -94,12 +94,12 @@ func (e *env) addFleets(sys system, p programs, settings []string) (err error) {
 		return err
 	}
 
-	own := append(slices.Clone(settings), "WORKER_PARTITION=property:"+traffic.EntityProperty)
+	shopSettings := append(slices.Clone(settings), "WORKER_PARTITION=property:"+traffic.EntityProperty)
 	if e.work >= sends {
-		own = append(own, "SHOP_SENDS=true", "WORKER_DESTINATIONS="+traffic.Deliveries+","+traffic.Events,
+		shopSettings = append(shopSettings, "SHOP_SENDS=true", "WORKER_DESTINATIONS="+traffic.Deliveries+","+traffic.Events,
 			"WORKER_OUTBOX_EVERY=1s", "WORKER_OUTBOX_AFTER=10s")
 	}
-	if e.fleet, err = newFleet(p.shop, workerEnvironment(sys.environ, own)); err != nil || e.work < sends {
+	if e.fleet, err = newFleet(p.shop, workerEnvironment(sys.environ, shopSettings)); err != nil || e.work < sends {
 		return err
 	}
 
@@ -127,7 +127,7 @@ func (e *env) fleets() []*fleet {
 	return []*fleet{e.fleet, e.next}
 }
 
-// stop asks all workers to end.
+// stop stops all workers gracefully.
 func (e *env) stop() error {
 	var errs []error
 	for _, f := range e.fleets() {
@@ -143,30 +143,30 @@ func (e *env) discard() {
 	}
 }
 
-// logs says where the logs of the workers are.
+// logs returns the workers' log directories, for display.
 func (e *env) logs() string {
-	var folders []string
+	var dirs []string
 	for _, f := range e.fleets() {
-		folders = append(folders, f.logs)
+		dirs = append(dirs, f.logs)
 	}
-	return strings.Join(folders, " and ")
+	return strings.Join(dirs, " and ")
 }
 
-// words are the reasons for which a worker may dead-letter an order. Anything else, above all a
-// message that was delivered too often, is a broken promise.
-var words = traffic.Words{
+// allowedReasons are the expected dead-letter reasons for an order. Any other reason, especially
+// MaxDeliveryCountExceeded, violates a guarantee.
+var allowedReasons = traffic.Words{
 	Conflict:   "ContentConflict",
 	Unreadable: []string{"EmptyBody", "NotJSON", "BodyNotObject", "InvalidUTF8", "DuplicateName"},
 }
 
-// auditPromise is what the contents of the messages and of the documents prove together.
-const auditPromise = "What is stored is what the messages ask for: one content for each id, sums, versions and refusals."
+// auditPromise is checked by comparing message and document contents.
+const auditPromise = "Stored data matches the messages: one content per ID, sums, versions and rejections."
 
-// sendingPromise is what both stores and the broker's log prove of the messages that were sent.
-const sendingPromise = "What a committed message sends comes to its destination in order, has its effect there once, and nothing else is sent."
+// sendingPromise is checked against both containers and the broker's history.
+const sendingPromise = "Committed outgoing messages arrive in order and are applied once; nothing else is sent."
 
-// chargePromise is what a provider says of the claims of its callers.
-const chargePromise = "What is stored was charged once, nothing else was, and each attempt was told of earlier ones that may have charged."
+// chargePromise is checked against the payment provider's records.
+const chargePromise = "Only stored orders were charged, once each; retries knew of attempts that may have charged."
 
 // check verifies every invariant on a drained environment.
 func (e *env) check(sent map[int64]traffic.Message) (traffic.Run, history.Report) {
@@ -177,7 +177,7 @@ func (e *env) check(sent map[int64]traffic.Message) (traffic.Run, history.Report
 		Documents: e.documents(e.Container),
 		Records:   e.work != creates,
 		Claims:    e.work == claims,
-		Words:     words,
+		Words:     allowedReasons,
 	}
 	expect := e.Expect()
 	if e.next != nil {
@@ -185,17 +185,17 @@ func (e *env) check(sent map[int64]traffic.Message) (traffic.Run, history.Report
 		expect.Stored = slices.AppendSeq(expect.Stored, maps.Keys(run.Delivered))
 	}
 
-	checked, wrong := run.AuditOutgoing()
+	checked, violations := run.AuditOutgoing()
 	report := append(history.Examine(run.Events, run.Expect(expect)), promise(auditPromise, len(sent), run.Audit()),
-		promise(sendingPromise, checked, wrong))
-	if checked, wrong = 0, nil; e.provider != nil {
-		checked, wrong = e.provider.Audit(run)
+		promise(sendingPromise, checked, violations))
+	if checked, violations = 0, nil; e.provider != nil {
+		checked, violations = e.provider.Audit(run)
 	}
 
-	return run, append(report, promise(chargePromise, checked, wrong))
+	return run, append(report, promise(chargePromise, checked, violations))
 }
 
-// documents are those of a container, as JSON texts by id.
+// documents returns a container's documents as JSON, by ID.
 func (e *env) documents(container string) map[string]string {
 	documents := map[string]string{}
 	for _, d := range e.Account.Documents(e.Database, container) {
@@ -206,15 +206,15 @@ func (e *env) documents(container string) map[string]string {
 	return documents
 }
 
-func promise(sentence string, checked int, wrong []string) history.Promise {
+func promise(sentence string, checked int, violations []string) history.Promise {
 	p := history.Promise{Sentence: sentence, Checked: checked}
-	for _, w := range wrong {
+	for _, w := range violations {
 		p.Broken = append(p.Broken, history.Violation{What: w})
 	}
 	return p
 }
 
-// withEvidence adds to an error where the logs and the history are.
+// withEvidence saves the history and adds its path and the log directories to err.
 func (e *env) withEvidence(err error) error {
 	name, saveErr := history.Save(e.History, "")
 	return errors.Join(fmt.Errorf("%w\nWorker logs are in %s, the history is in %s", err, e.logs(), name),

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// every calls f at once and then at each interval until it is done or fails, or until ctx ends,
-// which is reported as done = false.
-func every(ctx context.Context, interval time.Duration, f func() (done bool, err error)) (done bool, err error) {
+// poll calls f immediately and then at each interval until f is done or fails. It returns false if
+// ctx ends first.
+func poll(ctx context.Context, interval time.Duration, f func() (done bool, err error)) (done bool, err error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {

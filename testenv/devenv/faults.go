@@ -7,8 +7,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// randomFaults are what goes wrong during torture, each with its probability at every point: often
-// enough that a minute has hundreds of faults, seldom enough that work gets done.
+// randomFaults returns the torture test's faults. The probabilities yield hundreds of faults a
+// minute and still let workers make progress.
 func randomFaults() []fault.Choice {
 	const (
 		often  = 0.02
@@ -18,19 +18,19 @@ func randomFaults() []fault.Choice {
 
 	before, after := fault.Before, fault.After
 	return []fault.Choice{
-		// The store refuses for a while, or is slow.
+		// Transient store errors and latency.
 		{Op: history.CreateDocument, Phase: before, Probability: often, Action: fault.Throttle(50 * time.Millisecond)},
 		{Op: history.ExecuteBatch, Phase: before, Probability: often, Action: fault.Reply(429, 3200)},
 		{Op: history.CreateDocument, Phase: before, Probability: seldom, Action: fault.Reply(503, 0)},
 		{Op: history.ExecuteBatch, Phase: before, Probability: seldom, Action: fault.Reply(449, 0)},
 		{Op: history.ReadDocument, Phase: before, Probability: seldom, Action: fault.Reply(408, 0)},
 		{Op: "cosmosdb.*", Phase: before, Probability: often, Action: fault.Wait(150 * time.Millisecond)},
-		// The store loses a request, or the answer to one that it has carried out.
+		// Lost store requests and responses.
 		{Op: "cosmosdb.*", Phase: before, Probability: seldom, Action: fault.DropReply()},
 		{Op: history.CreateDocument, Phase: after, Probability: often, Action: fault.DropReply()},
 		{Op: history.ExecuteBatch, Phase: after, Probability: often, Action: fault.DropReply()},
 		{Op: history.CreateDocument, Phase: after, Probability: seldom, Action: fault.Reply(500, 0)},
-		// The broker loses settlements and the answers to them.
+		// Lost settlements and settlement responses.
 		{Op: history.Complete, Phase: before, Probability: seldom, Action: fault.DropReply()},
 		{Op: history.Complete, Phase: after, Probability: seldom, Action: fault.DropReply()},
 		{Op: history.Complete, Phase: after, Probability: seldom, Action: fault.Action{Kind: fault.Silence}},
@@ -39,12 +39,12 @@ func randomFaults() []fault.Choice {
 		{Op: history.DeadLetter, Phase: after, Probability: seldom, Action: fault.DropReply()},
 		{Op: history.Renew, Phase: before, Probability: often, Action: fault.Reply(500, 0)},
 		{Op: history.Complete, Phase: before, Probability: often, Action: fault.Wait(100 * time.Millisecond)},
-		// It loses what workers send, and the answers.
+		// Lost sends and send responses.
 		{Op: history.Send, Phase: before, Probability: often, Action: fault.DropReply()},
 		{Op: history.Send, Phase: after, Probability: often, Action: fault.DropReply()},
 		{Op: history.Send, Phase: after, Probability: seldom, Action: fault.Action{Kind: fault.Silence}},
 		{Op: history.Send, Phase: before, Probability: often, Action: fault.Reject("com.microsoft:server-busy")},
-		// Links and connections break under deliveries.
+		// Link and connection failures during delivery.
 		{Op: history.Lock, Phase: before, Probability: seldom, Action: fault.DetachLink("amqp:link:detach-forced")},
 		{Op: history.Lock, Phase: after, Probability: rarely, Action: fault.DetachLink("com.microsoft:server-busy")},
 		{Op: history.Lock, Phase: after, Probability: seldom, Action: fault.Action{Kind: fault.Silence}},
@@ -60,7 +60,7 @@ func randomFaults() []fault.Choice {
 			Probability: rarely,
 			Action:      fault.Action{Kind: fault.EndSession, Condition: "amqp:internal-error"},
 		},
-		// Even getting back is hard.
+		// Failures while reconnecting.
 		{Op: history.Connect, Phase: before, Probability: 0.1, Action: fault.DropReply()},
 		{Op: history.PutToken, Phase: before, Probability: often, Action: fault.Reply(500, 0)},
 		{Op: history.Attach, Phase: before, Probability: often, Action: fault.Reject("com.microsoft:server-busy")},

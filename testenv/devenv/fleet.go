@@ -19,14 +19,14 @@ import (
 type fleet struct {
 	program string
 	environ []string
-	logs    string // folder
+	logs    string // directory
 
 	mu      sync.Mutex
 	started int
 	running []*process
 }
 
-// newFleet keeps the logs of its workers in a new folder among the system's temporary files.
+// newFleet returns a fleet that logs to a new temporary directory.
 func newFleet(program string, environ []string) (*fleet, error) {
 	dir, err := os.MkdirTemp("", "orderworker-")
 	if err != nil {
@@ -40,7 +40,7 @@ func (f *fleet) start() (*process, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	name := fmt.Sprintf("worker %d", f.started+1)
-	p, err := start(name, f.program, f.environ, f.logOf(name), "run")
+	p, err := start(name, f.program, f.environ, f.logPath(name), "run")
 	if err != nil {
 		return nil, err
 	}
@@ -49,8 +49,8 @@ func (f *fleet) start() (*process, error) {
 	return p, nil
 }
 
-// alive returns the workers that have not ended, oldest first, and forgets the others. The error
-// names those that exited unexpectedly, with the end of their logs.
+// alive returns the running workers, oldest first, and drops the rest. The error lists unexpected
+// exits, with log excerpts.
 func (f *fleet) alive() ([]*process, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -71,8 +71,8 @@ func (f *fleet) alive() ([]*process, error) {
 	return slices.Clone(alive), errors.Join(errs...)
 }
 
-// keep starts as many workers as are missing from n.
-func (f *fleet) keep(n int) error {
+// replenish starts workers until n are running.
+func (f *fleet) replenish(n int) error {
 	alive, err := f.alive()
 	for range n - len(alive) {
 		if err == nil {
@@ -82,8 +82,7 @@ func (f *fleet) keep(n int) error {
 	return err
 }
 
-// stop asks all workers to end at the same time, waits for them, and reports those that did not end
-// well.
+// stop stops all workers concurrently, waits for them and reports unclean exits.
 func (f *fleet) stop() error {
 	alive, err := f.alive()
 	errs := make([]error, len(alive), len(alive)+1)
@@ -101,23 +100,23 @@ func (f *fleet) stop() error {
 // discard removes the logs.
 func (f *fleet) discard() { _ = os.RemoveAll(f.logs) }
 
-// logOf is the file for the log of a worker.
-func (f *fleet) logOf(worker string) string {
+// logPath returns the path of a worker's log file.
+func (f *fleet) logPath(worker string) string {
 	return filepath.Join(f.logs, strings.ReplaceAll(worker, " ", "-")+".log")
 }
 
-// lastLines are the last lines of a worker's log, for an error.
+// lastLines returns the tail of a worker's log, for an error message.
 func (f *fleet) lastLines(p *process) string {
-	name := f.logOf(p.name)
+	name := f.logPath(p.name)
 	text, err := os.ReadFile(name)
 	if err != nil {
-		return "its log cannot be read: " + err.Error()
+		return "cannot read the worker log: " + err.Error()
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	return "the end of its log, " + name + ":\n  " + strings.Join(lines[max(0, len(lines)-5):], "\n  ")
+	return "last lines of " + name + ":\n  " + strings.Join(lines[max(0, len(lines)-5):], "\n  ")
 }
 
-// send sends messages, one JSON line each, with the program's own command.
+// send passes JSON lines to the worker's send command.
 func (f *fleet) send(ctx context.Context, lines ...string) error {
 	cmd := exec.CommandContext(ctx, f.program, "send")
 	cmd.Env = f.environ

@@ -15,19 +15,17 @@ type demoMessage struct {
 	traffic.Message
 	// what describes the message and why explains its outcome. Dead letters explain themselves.
 	what, why string
-	// reason is the code with which it must be dead-lettered. Empty means that it must be
-	// completed.
+	// reason is the expected dead-letter reason, or "" if the message should be completed.
 	reason string
-	// writes is the number of documents that this very message must write, its inbox record
-	// included.
+	// writes is the expected number of documents written, including the inbox record.
 	writes int
-	// deliveries is the number of times that it must be delivered.
+	// deliveries is the expected delivery count.
 	deliveries int
 
 	sequence int64
 }
 
-// line is the message in the form that the send command reads.
+// line returns the message as input for the send command.
 func (m *demoMessage) line() string {
 	body := m.Body
 	if !json.Valid(body) {
@@ -43,8 +41,8 @@ func (m *demoMessage) line() string {
 	)
 }
 
-// outcome is what became of the message, and nil while it has not ended. Requests for it are known
-// by its id, or by that of the entity where it has no record.
+// outcome returns the message's outcome, or nil if it is unsettled. Its store requests are
+// identified by message ID, or by entity ID if it has no inbox record.
 func (m *demoMessage) outcome(events []history.Event) *outcome {
 	if m.Type == traffic.Price {
 		return outcomeOf(events, m.sequence, m.Entity)
@@ -52,8 +50,8 @@ func (m *demoMessage) outcome(events []history.Event) *outcome {
 	return outcomeOf(events, m.sequence, m.ID)
 }
 
-// wrong describes how an outcome differs from the expected one, or returns "".
-func (m *demoMessage) wrong(o *outcome) string {
+// mismatch describes how o differs from the expected outcome, or returns "".
+func (m *demoMessage) mismatch(o *outcome) string {
 	want := "completed"
 	if m.reason != "" {
 		want = "dead-lettered as " + m.reason
@@ -61,13 +59,13 @@ func (m *demoMessage) wrong(o *outcome) string {
 
 	switch {
 	case o == nil:
-		return "it is still on the queue; it must be " + want
+		return "still on the queue, expected to be " + want
 	case o.completed != (m.reason == "") || o.reason != m.reason:
-		return "it must be " + want
+		return "expected to be " + want
 	case o.written != m.writes:
-		return fmt.Sprintf("it wrote %d documents and must write %d", o.written, m.writes)
+		return fmt.Sprintf("wrote %d documents, expected %d", o.written, m.writes)
 	case o.deliveries != m.deliveries:
-		return fmt.Sprintf("it was delivered %d times and must be %d times", o.deliveries, m.deliveries)
+		return fmt.Sprintf("delivered %d times, expected %d", o.deliveries, m.deliveries)
 	}
 
 	return ""
@@ -83,8 +81,9 @@ type outcome struct {
 	written, writtenAt int
 }
 
-// outcomeOf collects what happened to the message with a sequence number, and nil while it has not
-// ended. No two deliveries with requests about one document overlap in the demonstration.
+// outcomeOf summarises the events of the message with the given sequence number, or returns nil if
+// it is unsettled. It relies on the demo never running two deliveries for one document
+// concurrently.
 func outcomeOf(events []history.Event, sequence int64, document string) *outcome {
 	o := &outcome{}
 	ended, locked := false, false
@@ -92,8 +91,8 @@ func outcomeOf(events []history.Event, sequence int64, document string) *outcome
 		switch {
 		case strings.HasPrefix(e.Op, "servicebus.") && (e.Sequence != sequence || strings.Contains(e.Entity, "$")):
 		case e.Op == history.Lock && e.Effect:
-			// A message that came when its receiver had just turned away was released, and counts
-			// as not delivered.
+			// Use the broker's count: a message that arrives just after a receive is cancelled is
+			// released and does not count.
 			o.deliveries, locked = e.Delivery, true
 		case e.Op == history.LockExpired, (e.Op == history.Abandon || e.Op == history.Release) && e.Effect:
 			locked = false
@@ -105,7 +104,7 @@ func outcomeOf(events []history.Event, sequence int64, document string) *outcome
 			o.reason = e.Note
 			ended = true
 			locked = false
-		case locked && len(e.Writes) > 0 && about(e, document):
+		case locked && len(e.Writes) > 0 && isForDocument(e, document):
 			o.written = documentsWritten(e)
 			o.writtenAt = o.deliveries
 		}
@@ -131,12 +130,12 @@ func documentsWritten(e history.Event) int {
 	return len(written)
 }
 
-func about(e history.Event, document string) bool {
+func isForDocument(e history.Event, document string) bool {
 	id, _ := traffic.Guard(e.Key)
 	return id == document && e.Note != history.Seeded
 }
 
-// summary says how the message ended.
+// summary describes the outcome in a few words.
 func (o *outcome) summary() string {
 	switch {
 	case o == nil:

@@ -18,7 +18,7 @@ func TestOutcome_UsesBrokerDeliveryCount(t *testing.T) {
 		want   int
 	}{
 		{"one delivery", []history.Event{event(history.Lock, 1), event(history.Complete, 1)}, 1},
-		{"released by a receiver that had turned away", []history.Event{
+		{"released after a cancelled receive", []history.Event{
 			event(history.Lock, 1), event(history.Release, 1), event(history.Lock, 1), event(history.Complete, 1),
 		}, 1},
 		{"its worker died", []history.Event{

@@ -11,19 +11,18 @@ import (
 	"time"
 )
 
-// patience is how long a worker may take to end after SIGTERM: a little more than its drain
-// timeout.
-const patience = 20 * time.Second
+// stopTimeout is how long a worker may take to exit after SIGTERM. It exceeds the drain timeout.
+const stopTimeout = 20 * time.Second
 
-// process is a running worker, a process of its own. Its methods may be called concurrently.
+// process is a running worker process. Its methods are safe for concurrent use.
 type process struct {
-	name  string
-	cmd   *exec.Cmd
-	log   *os.File
-	term  context.CancelFunc // sends SIGTERM, and SIGKILL after patience
-	asked atomic.Bool        // stop or kill was called
-	done  chan struct{}      // closed when it has ended; err may be read then
-	err   error
+	name     string
+	cmd      *exec.Cmd
+	log      *os.File
+	term     context.CancelFunc // sends SIGTERM, then SIGKILL after stopTimeout
+	stopping atomic.Bool        // stop or kill was called
+	done     chan struct{}      // closed on exit, after err is set
+	err      error
 }
 
 // start runs a program with its output in a new file.
@@ -39,8 +38,8 @@ func start(name, path string, env []string, logFile string, args ...string) (*pr
 	cmd.Stdout = log
 	cmd.Stderr = log
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = patience
-	apart(cmd)
+	cmd.WaitDelay = stopTimeout
+	setProcessGroup(cmd)
 	if err := cmd.Start(); err != nil {
 		term()
 		return nil, errors.Join(fmt.Errorf("%s did not start: %w", name, err), log.Close())
@@ -49,9 +48,9 @@ func start(name, path string, env []string, logFile string, args ...string) (*pr
 	p := &process{name: name, cmd: cmd, log: log, term: term, done: make(chan struct{})}
 	go func() {
 		if p.err = cmd.Wait(); errors.Is(p.err, context.Canceled) {
-			p.err = nil // it ended well after SIGTERM
+			p.err = nil // clean exit after SIGTERM
 		}
-		_ = log.Close() // the process wrote it, not we
+		_ = log.Close() // only the child wrote to it
 		close(p.done)
 	}()
 
@@ -60,30 +59,29 @@ func start(name, path string, env []string, logFile string, args ...string) (*pr
 
 func (p *process) pid() int { return p.cmd.Process.Pid }
 
-// kill ends the process at once, as SIGKILL does, and returns when it is gone.
+// kill sends SIGKILL and waits for the process to exit.
 func (p *process) kill() {
-	p.asked.Store(true)
-	_ = p.cmd.Process.Kill() // an error means that it has ended by itself
+	p.stopping.Store(true)
+	_ = p.cmd.Process.Kill() // fails only if it has already exited
 	<-p.done
 }
 
-// stop asks the process to end, as a platform does with SIGTERM, and kills it when it takes longer
-// than patience. It returns nil when the process ended with exit code 0.
+// stop sends SIGTERM, and SIGKILL after stopTimeout. It returns nil if the exit code is 0.
 func (p *process) stop() error {
-	p.asked.Store(true)
-	p.awaitFirstWord()
+	p.stopping.Store(true)
+	p.awaitStartup()
 	p.term()
 	<-p.done
 	if p.err != nil {
-		return fmt.Errorf("%s did not stop cleanly within %v: %w", p.name, patience, p.err)
+		return fmt.Errorf("%s did not stop cleanly within %v: %w", p.name, stopTimeout, p.err)
 	}
 	return nil
 }
 
-// awaitFirstWord returns when the process has logged something or has ended, or after a limit. A
-// signal that arrives before the process listens for it would end it like SIGKILL.
-func (p *process) awaitFirstWord() {
-	for limit := time.Now().Add(patience); time.Now().Before(limit); {
+// awaitStartup waits until the process logs something, exits or times out. A SIGTERM that arrives
+// before the signal handler is installed would kill it.
+func (p *process) awaitStartup() {
+	for limit := time.Now().Add(stopTimeout); time.Now().Before(limit); {
 		if info, err := p.log.Stat(); err != nil || info.Size() > 0 {
 			return
 		}
@@ -95,15 +93,15 @@ func (p *process) awaitFirstWord() {
 	}
 }
 
-// ended reports whether the process has ended. The error tells that it ended badly although nobody
-// asked it to end; a worker that ended well was asked by somebody else.
+// ended reports whether the process has exited, with an error if it failed without being stopped. A
+// clean exit is assumed to follow an external signal.
 func (p *process) ended() (bool, error) {
 	select {
 	case <-p.done:
 	default:
 		return false, nil
 	}
-	if p.asked.Load() || p.err == nil {
+	if p.stopping.Load() || p.err == nil {
 		return true, nil
 	}
 	return true, fmt.Errorf("%s exited unexpectedly: %v", p.name, p.cmd.ProcessState)

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// programs are the two workers: orderworker, which creates orders, and shop, which changes
-// documents too. Each is empty for the one that was built next to this program.
+// programs holds the paths of the two workers: orderworker, which creates orders, and shop, which
+// also updates documents. An empty path selects the executable next to devenv.
 type programs struct{ orders, shop string }
 
 func (p *programs) bind(f *pflag.FlagSet) {

@@ -10,21 +10,21 @@ import (
 	"github.com/orderworker/orderworker/testenv/traffic"
 )
 
-// provider is what workers call outside of their store, on a socket of this machine.
+// provider serves a fake payment provider on loopback.
 type provider struct {
 	*traffic.Provider
 	server *http.Server
 	url    string
 }
 
-// serveProvider serves a provider whose faults a seed decides.
+// serveProvider starts a provider with seeded faults.
 func serveProvider(seed uint64) (*provider, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return nil, fmt.Errorf("the provider cannot listen: %w", err)
+		return nil, fmt.Errorf("start the payment provider: %w", err)
 	}
 	p := &provider{Provider: traffic.NewProvider(seed), url: "http://" + listener.Addr().String() + "/"}
-	// What it does on purpose, which is to end connections, is no news.
+	// The provider drops connections on purpose, so discard the error log.
 	p.server = &http.Server{
 		Handler:           p.Provider,
 		ReadHeaderTimeout: 10 * time.Second,
@@ -34,13 +34,13 @@ func serveProvider(seed uint64) (*provider, error) {
 	return p, nil
 }
 
-// settings are those of a worker that charges there. Half of the seeds ask for what became of
-// earlier attempts.
+// settings returns the worker variables for this provider. With an even seed, the worker looks up
+// the outcome of earlier attempts.
 func (p *provider) settings(seed uint64) []string {
 	return []string{"SHOP_PROVIDER=" + p.url, fmt.Sprint("SHOP_ASKS=", seed%2 == 0)}
 }
 
-// close ends all connections. A provider that is nil has none.
+// close closes all connections. It does nothing if p is nil.
 func (p *provider) close() error {
 	if p == nil {
 		return nil

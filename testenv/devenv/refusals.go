@@ -6,29 +6,29 @@ import (
 	"sync"
 )
 
-// maxRefusals bounds how many refusals are printed. A program may ask for the same thing under new
-// names for days.
+// maxRefusals limits the output, because a long-running client can repeat one unsupported request
+// with different names.
 const maxRefusals = 100
 
 // refusals prints each distinct unsupported request once.
 type refusals struct {
 	out io.Writer
 
-	mu   sync.Mutex
-	told map[string]bool // guarded by mu
+	mu      sync.Mutex
+	printed map[string]bool // guarded by mu
 }
 
-// tell prints a refusal unless it was printed before.
-func (r *refusals) tell(service, what string) {
+// report prints an unsupported request, unless it was already printed.
+func (r *refusals) report(service, feature string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	line := service + ": " + what
-	if r.told[line] || len(r.told) >= maxRefusals {
+	line := service + ": " + feature
+	if r.printed[line] || len(r.printed) >= maxRefusals {
 		return
 	}
-	r.told[line] = true
+	r.printed[line] = true
 	fmt.Fprintln(r.out, "unsupported request: "+line)
-	if len(r.told) == maxRefusals {
+	if len(r.printed) == maxRefusals {
 		fmt.Fprintln(r.out, "further unsupported requests are not printed")
 	}
 }

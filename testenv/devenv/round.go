@@ -16,8 +16,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/traffic"
 )
 
-// maxBacklog is the number of messages on the queue above which no more are sent, so that every
-// round can be drained.
+// maxBacklog is the queue length at which sending pauses, so that every round can drain.
 const maxBacklog = 2000
 
 // round is one environment with workers under faults.
@@ -27,25 +26,25 @@ type round struct {
 	options tortureOptions
 	seed    uint64
 	stream  *traffic.Stream
-	began   time.Time
+	started time.Time
 
 	mu              sync.Mutex
 	sent            map[int64]traffic.Message // by sequence number; guarded by mu
 	killed, stopped int                       // guarded by mu
-	badEnds         error                     // guarded by mu
+	exitErrs        error                     // guarded by mu
 }
 
 // run injects faults for a while, drains the queues and checks the history. It stops all workers.
 func (r *round) run(ctx context.Context, length time.Duration, sum *tally) (err error) {
 	defer func() { err = errors.Join(err, r.Close(), r.provider.close()) }()
-	r.began = time.Now()
+	r.started = time.Now()
 	if err := r.load(ctx, length); err != nil {
 		return errors.Join(err, r.stop())
 	}
 
-	r.sys.say("Faults have ended; waiting for the queues to drain.")
+	r.sys.printLine("Faults have ended; waiting for the queues to drain.")
 	drained := r.drain()
-	err = errors.Join(drained, r.stop(), r.badEnds)
+	err = errors.Join(drained, r.stop(), r.exitErrs)
 	if drained == nil {
 		run, report := r.check(r.sent)
 		sum.add(r, run, report)
@@ -59,19 +58,19 @@ func (r *round) run(ctx context.Context, length time.Duration, sum *tally) (err 
 	return nil
 }
 
-// keep replaces workers that have exited, including the two of the downstream consumer.
-func (r *round) keep() error {
-	err := r.fleet.keep(r.options.workers)
+// replenish replaces workers that have exited, including the two of the downstream consumer.
+func (r *round) replenish() error {
+	err := r.fleet.replenish(r.options.workers)
 	if r.next != nil {
-		err = errors.Join(err, r.next.keep(2))
+		err = errors.Join(err, r.next.replenish(2))
 	}
 	return err
 }
 
-// load starts the workers, sends, kills and breaks. Every goroutine that it starts has ended when
-// it returns.
+// load starts the workers, then sends messages, kills workers and injects outages. It waits for its
+// goroutines before returning.
 func (r *round) load(ctx context.Context, length time.Duration) error {
-	if err := r.keep(); err != nil {
+	if err := r.replenish(); err != nil {
 		return err
 	}
 	if err := r.sendPoison(length); err != nil {
@@ -87,7 +86,7 @@ func (r *round) load(ctx context.Context, length time.Duration) error {
 	group.Go(func() error { return r.progress(ctx) })
 	group.Go(func() error { return r.outage(ctx, length/3) })
 
-	defer r.calm()
+	defer r.clearFaults()
 	return group.Wait()
 }
 
@@ -108,8 +107,8 @@ func (r *round) sendPoison(length time.Duration) error {
 	return nil
 }
 
-// calm ends all faults.
-func (r *round) calm() {
+// clearFaults ends all faults.
+func (r *round) clearFaults() {
 	r.Faults.Clear()
 	if r.provider != nil {
 		r.provider.Calm()
@@ -120,7 +119,7 @@ func (r *round) calm() {
 func (r *round) send(ctx context.Context) error {
 	const interval = 50 * time.Millisecond
 	due := 0.0
-	_, err := every(ctx, interval, func() (bool, error) {
+	_, err := poll(ctx, interval, func() (bool, error) {
 		counts, err := r.Broker.Counts(r.Queue.Name)
 		if err != nil || counts.Active+counts.Locked > maxBacklog {
 			return false, err
@@ -160,7 +159,7 @@ func (r *round) sendOne(m traffic.Message) error {
 	return nil
 }
 
-// killLoop kills workers, or asks them to end, and starts others in their place.
+// killLoop kills or stops random workers and replaces them.
 func (r *round) killLoop(ctx context.Context) error {
 	rng := rand.New(rand.NewPCG(r.seed, 0xdead))
 	for {
@@ -180,7 +179,7 @@ func (r *round) killLoop(ctx context.Context) error {
 		if len(all) > 0 {
 			r.end(all[rng.IntN(len(all))], rng.IntN(3) == 0)
 		}
-		if err := r.keep(); err != nil {
+		if err := r.replenish(); err != nil {
 			return err
 		}
 	}
@@ -226,19 +225,18 @@ func (r *round) end(p *process, gracefully bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*ended++
-	r.badEnds = errors.Join(r.badEnds, err)
+	r.exitErrs = errors.Join(r.exitErrs, err)
 }
 
-// drain waits until the queues are empty and everything is sent, with the workers that are needed
-// for it. It is bounded by itself: a first Ctrl-C ends the torture early, and what was sent until
-// then is checked nevertheless.
+// drain keeps workers running until the queues and outboxes are empty. It has its own timeout, so
+// messages sent before a Ctrl-C are still checked.
 func (r *round) drain() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainLimit)
 	defer cancel()
 	left := 0
-	drained, err := every(ctx, 100*time.Millisecond, func() (done bool, err error) {
-		left, err = r.left()
-		return left == 0, errors.Join(err, r.keep())
+	drained, err := poll(ctx, 100*time.Millisecond, func() (done bool, err error) {
+		left, err = r.backlog()
+		return left == 0, errors.Join(err, r.replenish())
 	})
 	if err == nil && !drained {
 		return fmt.Errorf("%d messages are still on the queues or to be sent %v after the last fault", left, drainLimit)
@@ -246,8 +244,8 @@ func (r *round) drain() error {
 	return err
 }
 
-// left is the number of messages that are on the queues or to be sent.
-func (r *round) left() (int, error) {
+// backlog returns the number of messages in queues or outboxes.
+func (r *round) backlog() (int, error) {
 	c, err := r.Broker.Counts(r.Queue.Name)
 	left := c.Active + c.Locked + c.Deferred + c.Scheduled
 	if r.next == nil || err != nil || left > 0 {
@@ -269,16 +267,16 @@ func (r *round) progress(ctx context.Context) error {
 		interval = time.Second
 	}
 
-	_, err := every(ctx, interval, func() (bool, error) {
+	_, err := poll(ctx, interval, func() (bool, error) {
 		counts, err := r.Broker.Counts(r.Queue.Name)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if len(r.sent) == 0 {
 			return false, err
 		}
-		r.sys.say(
+		r.sys.printLine(
 			"%3.0fs  sent %d, on the queue %d, dead-lettered %d, documents %d, faults %d, workers killed %d and stopped %d",
-			time.Since(r.began).Seconds(),
+			time.Since(r.started).Seconds(),
 			len(r.sent),
 			counts.Active+counts.Locked,
 			counts.DeadLettered,

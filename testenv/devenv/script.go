@@ -48,7 +48,7 @@ func (m *demoMessage) stored(members string) *demoMessage {
 }
 
 func (d *demo) newOrders(ctx context.Context) error {
-	d.sys.say("Worker 1 starts. Sending two orders, an order with three lines, and a malformed message.")
+	d.sys.printLine("Worker 1 starts. Sending two orders, an order with three lines, and a malformed message.")
 	unreadable := order("1004", `{"orderId":"1004","amount":`, "malformed JSON", "", 0).dead("NotJSON")
 	unreadable.Kind = traffic.Unreadable
 	return d.sendAndWait(
@@ -67,7 +67,7 @@ func (d *demo) newOrders(ctx context.Context) error {
 }
 
 func (d *demo) repeats(ctx context.Context) error {
-	d.sys.say("Sending an exact duplicate, a duplicate with reordered members, and a reused id with a new amount.")
+	d.sys.printLine("Sending an exact duplicate, a duplicate with reordered members, and a reused id with a new amount.")
 	return d.sendAndWait(
 		ctx,
 		order(
@@ -103,7 +103,7 @@ func (d *demo) crash(ctx context.Context) error {
 	}
 
 	d.Faults.Add(fault.On(history.CreateDocument).Key("1005").After(fault.Call(alive[0].kill)))
-	d.sys.say("Sending another order, and killing worker 1 (SIGKILL to process %d) between commit and complete.",
+	d.sys.printLine("Sending another order, and killing worker 1 (SIGKILL to process %d) between commit and complete.",
 		alive[0].pid())
 	m := order(
 		"1005",
@@ -130,13 +130,13 @@ func (d *demo) crash(ctx context.Context) error {
 		return err
 	}
 
-	d.sys.say("Worker 2 starts. The broker redelivers the order when its lock expires, within %v.", demoLock)
+	d.sys.printLine("Worker 2 starts. The broker redelivers the order when its lock expires, within %v.", demoLock)
 	return d.wait(ctx, m)
 }
 
 func (d *demo) firstChanges(ctx context.Context) error {
-	d.sys.say("The shop program updates existing documents. Sending a payment, a debit from a balance of 100,")
-	d.sys.say("a shipment, version 3 of a projection, a price, and a message of an unknown type.")
+	d.sys.printLine("The shop program updates existing documents. Sending a payment, a debit from a balance of 100,")
+	d.sys.printLine("a shipment, version 3 of a projection, a price, and a message of an unknown type.")
 	return d.sendAndWait(
 		ctx,
 		command("2001", traffic.Capture, "bill-1", 40, "payment of bill 1",
@@ -156,7 +156,7 @@ func (d *demo) firstChanges(ctx context.Context) error {
 }
 
 func (d *demo) laterChanges(ctx context.Context) error {
-	d.sys.say("Repeating the payment, debit and shipment, then sending a second payment and debit, and version 1.")
+	d.sys.printLine("Repeating the payment, debit and shipment, then sending a second payment and debit, and version 1.")
 	return d.sendAndWait(
 		ctx,
 		command("2001", traffic.Capture, "bill-1", 40, "2001 again", "its inbox record exists", 0),

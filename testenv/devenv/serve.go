@@ -110,7 +110,7 @@ func serve(ctx context.Context, o serveOptions, addresses testenv.Addresses, sys
 		return withFix(err)
 	}
 
-	o.introduce(sys.stdout, env, at)
+	o.printIntro(sys.stdout, env, at)
 	<-ctx.Done()
 	fmt.Fprintln(sys.stdout, "\nStopped.")
 	return nil
@@ -141,9 +141,9 @@ func (o serveOptions) environment(stderr io.Writer) (*testenv.Env, error) {
 		Database:      containers[0].database,
 		ContainerSpec: &containers[0].ContainerSpec,
 	}
-	refusals := &refusals{out: stderr, told: map[string]bool{}}
-	options.Broker.OnRefusal = func(what string) { refusals.tell("Service Bus", what) }
-	options.Account.OnRefusal = func(what string) { refusals.tell("Cosmos DB", what) }
+	refusals := &refusals{out: stderr, printed: map[string]bool{}}
+	options.Broker.OnRefusal = func(what string) { refusals.report("Service Bus", what) }
+	options.Account.OnRefusal = func(what string) { refusals.report("Cosmos DB", what) }
 	if o.historyFile == "" {
 		options.History = history.NewBounded(10_000) // it is never read, and devenv may run for weeks
 	}
@@ -179,7 +179,7 @@ func (o serveOptions) prepare(env *testenv.Env, containers []container, stderr i
 	return nil
 }
 
-// withFix adds what to do about a port in use.
+// withFix adds a hint to a port-in-use error.
 func withFix(err error) error {
 	if _, ok := errors.AsType[*testenv.PortInUseError](err); !ok {
 		return err

@@ -8,7 +8,7 @@ import (
 	"github.com/orderworker/orderworker/testenv"
 )
 
-func TestFromHere_ReplacesWildcard(t *testing.T) {
+func TestDialAddress_ReplacesWildcard(t *testing.T) {
 	t.Parallel()
 	for address, want := range map[string]string{
 		"0.0.0.0:5672":     "127.0.0.1:5672",
@@ -19,7 +19,7 @@ func TestFromHere_ReplacesWildcard(t *testing.T) {
 		"192.168.1.5:5672": "192.168.1.5:5672",
 		"localhost:5672":   "localhost:5672",
 	} {
-		require.Equal(t, want, fromHere(address), address)
+		require.Equal(t, want, dialAddress(address), address)
 	}
 }
 
@@ -32,7 +32,7 @@ func TestServe_ExplainsWildcardHost(t *testing.T) {
 	at, err := env.Serve(t.Context(), testenv.Addresses{AMQP: "0.0.0.0:0", Management: "0.0.0.0:0", Cosmos: "0.0.0.0:0"})
 	require.NoError(t, err)
 	var out writer
-	serveOptions{host: "0.0.0.0"}.introduce(&out, env, at)
+	serveOptions{host: "0.0.0.0"}.printIntro(&out, env, at)
 	require.Contains(t, string(out), "Endpoint=sb://127.0.0.1:")
 	require.Contains(t, string(out), "COSMOS_ENDPOINT='http://127.0.0.1:")
 	require.Contains(t, string(out), "Other machines can connect too")

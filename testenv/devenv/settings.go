@@ -13,8 +13,8 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// introduce prints the endpoints, the worker settings and example commands.
-func (o serveOptions) introduce(w io.Writer, env *testenv.Env, at testenv.Addresses) {
+// printIntro prints the endpoints, the worker settings and example commands.
+func (o serveOptions) printIntro(w io.Writer, env *testenv.Env, at testenv.Addresses) {
 	fmt.Fprintf(w, "The emulators are running. Data is kept in memory until Ctrl-C.\n\n")
 	fmt.Fprintf(w, "  Service Bus  sb://%s  %s\n", at.AMQP, describeQueue(env.Queue))
 	fmt.Fprintf(w, "  Management   http://%s/health and /queues\n", at.Management)
@@ -29,7 +29,7 @@ func (o serveOptions) introduce(w io.Writer, env *testenv.Env, at testenv.Addres
 	fmt.Fprintf(w, "\nThen, for example:\n\n")
 	fmt.Fprintf(w, "%s run\n", worker)
 	fmt.Fprintf(w, "echo '{\"message_id\":\"1042\",\"body\":{\"orderId\":\"1042\",\"amount\":40}}' | %s send\n", worker)
-	fmt.Fprintf(w, "curl -s http://%s/queues\n", fromHere(at.Management))
+	fmt.Fprintf(w, "curl -s http://%s/queues\n", dialAddress(at.Management))
 }
 
 func describeQueue(q servicebus.Queue) string {
@@ -46,7 +46,7 @@ func describeQueue(q servicebus.Queue) string {
 
 // printExports prints the settings for a worker on this machine.
 func printExports(w io.Writer, env *testenv.Env, at testenv.Addresses) {
-	local := strings.NewReplacer(at.AMQP, fromHere(at.AMQP), at.Cosmos, fromHere(at.Cosmos))
+	local := strings.NewReplacer(at.AMQP, dialAddress(at.AMQP), at.Cosmos, dialAddress(at.Cosmos))
 	for _, s := range env.Settings() {
 		fmt.Fprintf(w, "export %s=%s\n", s.Name, quote(local.Replace(s.Value)))
 	}
@@ -55,9 +55,9 @@ func printExports(w io.Writer, env *testenv.Env, at testenv.Addresses) {
 	}
 }
 
-// fromHere replaces a wildcard listen address with loopback, which clients can connect to and the
+// dialAddress replaces a wildcard listen address with loopback, which clients can connect to and the
 // worker accepts without TLS.
-func fromHere(address string) string {
+func dialAddress(address string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return address

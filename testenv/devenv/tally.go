@@ -11,12 +11,12 @@ import (
 	"github.com/orderworker/orderworker/testenv/traffic"
 )
 
-// tally adds up the rounds.
+// tally accumulates the results of all rounds.
 type tally struct {
-	sent                     map[string]int // by kind, or by what a command does
+	sent                     map[string]int // by message kind or command type
 	dead                     map[string]int // by reason
 	completed, documents     int
-	deliveries, most         int
+	deliveries, maxDelivery  int
 	killed, stopped, started int
 	faults                   int
 	promises                 history.Report
@@ -47,7 +47,7 @@ func (t *tally) add(r *round, run traffic.Run, report history.Report) {
 	for _, e := range run.Events {
 		if e.Op == history.Lock && e.Effect {
 			t.deliveries++
-			t.most = max(t.most, e.Delivery)
+			t.maxDelivery = max(t.maxDelivery, e.Delivery)
 		}
 	}
 
@@ -77,7 +77,7 @@ func (t *tally) print(w io.Writer) {
 	dead, listed := breakdown(t.dead)
 	fmt.Fprintf(w, "dead-lettered  %7d  %s\n", dead, listed)
 	fmt.Fprintf(w, "documents      %7d\n", t.documents)
-	fmt.Fprintf(w, "deliveries     %7d  at most %d of one message\n", t.deliveries, t.most)
+	fmt.Fprintf(w, "deliveries     %7d  at most %d of one message\n", t.deliveries, t.maxDelivery)
 	fmt.Fprintf(w, "faults         %7d\n", t.faults)
 	fmt.Fprintf(w, "workers        %7d  %d killed, %d stopped\n\n", t.started, t.killed, t.stopped)
 	fmt.Fprintf(w, "checked  broken  promise\n")

@@ -11,7 +11,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// topicConfig is a topic with two consumers. The subscription of shipping requires sessions.
+// topicConfig declares a topic with two subscriptions. shipping requires sessions.
 const topicConfig = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Topics":[{"Name":"order-events","Subscriptions":[
 	{"Name":"billing"},{"Name":"shipping","Properties":{"LockDuration":"PT5S","RequiresSession":true}}]}]}]}}`
 
@@ -24,8 +24,8 @@ var topicMessages = [...]string{"Ada-1", "Grace-1", "Ada-2", "Grace-2", "Ada-3",
 // topicPromise is checked against the order of the creates.
 const topicPromise = "Each consumer applies each message once, in session order if it uses sessions."
 
-// subscribe shows two consumers of a topic: each has its own effect of every message, and sessions
-// keep their order.
+// subscribe shows that each consumer of a topic applies every message, and that sessions preserve
+// order.
 func (d *demo) subscribe(ctx context.Context) error {
 	for _, f := range d.fleets() {
 		if _, err := f.start(); err != nil {
@@ -33,8 +33,8 @@ func (d *demo) subscribe(ctx context.Context) error {
 		}
 	}
 
-	d.sys.say("\nTwo consumers of a topic share one container: billing, and shipping, which uses sessions.")
-	d.sys.say("Sending three interleaved messages for each of two customers (one session each), and one duplicate.\n")
+	d.sys.printLine("\nTwo consumers of a topic share one container: billing, and shipping, which uses sessions.")
+	d.sys.printLine("Sending three interleaved messages for each of two customers (one session each), and one duplicate.\n")
 
 	var lines []string
 	for _, id := range append(topicMessages[:], topicMessages[0]) {
@@ -63,15 +63,15 @@ func (d *demo) subscribe(ctx context.Context) error {
 		return d.withEvidence(broken)
 	}
 
-	d.sys.say("\n%d invariants hold for each consumer: no message was lost, applied twice or out of session order.",
+	d.sys.printLine("\n%d invariants hold for each consumer: no message was lost, applied twice or out of session order.",
 		checked)
 	return nil
 }
 
-// waitForConsumers returns when both subscriptions are empty, or with an error when that takes too
-// long or a worker dies.
+// waitForConsumers blocks until both subscriptions are empty. It returns an error on timeout or if
+// a worker exits.
 func (d *demo) waitForConsumers(ctx context.Context) error {
-	done, err := every(ctx, 20*time.Millisecond, func() (bool, error) {
+	done, err := poll(ctx, 20*time.Millisecond, func() (bool, error) {
 		left := 0
 		for i, consumer := range consumers {
 			c, err := d.Broker.Counts("order-events/Subscriptions/" + consumer)
@@ -84,7 +84,7 @@ func (d *demo) waitForConsumers(ctx context.Context) error {
 		return left == 0, nil
 	})
 	if err == nil && !done {
-		return fmt.Errorf("the consumers of the topic are not done: %w", ctx.Err())
+		return fmt.Errorf("the topic's consumers did not finish: %w", ctx.Err())
 	}
 
 	return err
@@ -116,7 +116,7 @@ func (d *demo) checkConsumer(consumer string) history.Report {
 		how = "in order:"
 	}
 
-	d.sys.say("%-9s stored, %-13s %s", consumer, how, strings.Join(stored, ", "))
+	d.sys.printLine("%-9s stored, %-13s %s", consumer, how, strings.Join(stored, ", "))
 	return append(history.Examine(events, history.Expect{
 		Drained:      true,
 		DocumentID:   func(id string) string { return prefix + id },
@@ -136,7 +136,7 @@ func wrongOrder(stored []string, sessions bool) []string {
 	slices.SortStableFunc(got, byCustomer)
 	slices.SortStableFunc(want, byCustomer)
 	if !slices.Equal(got, want) {
-		return []string{fmt.Sprintf("stored were %v", stored)}
+		return []string{fmt.Sprintf("stored order: %v", stored)}
 	}
 	return nil
 }

@@ -9,17 +9,17 @@ import (
 
 func TestWrongOrder_AppliesOnlyToSessions(t *testing.T) {
 	for _, tt := range []struct {
-		name, stored            string
-		sessions, withoutThemOK bool
+		name, stored          string
+		sessions, unorderedOK bool
 	}{
-		{"sessions side by side", "Ada-1 Grace-1 Grace-2 Ada-2 Grace-3 Ada-3", true, true},
-		{"a message before its turn", "Ada-2 Ada-1 Ada-3 Grace-1 Grace-2 Grace-3", false, true},
+		{"interleaved sessions", "Ada-1 Grace-1 Grace-2 Ada-2 Grace-3 Ada-3", true, true},
+		{"out of order", "Ada-2 Ada-1 Ada-3 Grace-1 Grace-2 Grace-3", false, true},
 		{"a message is missing", "Ada-1 Ada-3 Grace-1 Grace-2 Grace-3", false, false},
-		{"a message has its effect twice", "Ada-1 Ada-1 Ada-2 Ada-3 Grace-1 Grace-2 Grace-3", false, false},
+		{"applied twice", "Ada-1 Ada-1 Ada-2 Ada-3 Grace-1 Grace-2 Grace-3", false, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			require.Equal(t, tt.sessions, wrongOrder(strings.Fields(tt.stored), true) == nil)
-			require.Equal(t, tt.withoutThemOK, wrongOrder(strings.Fields(tt.stored), false) == nil)
+			require.Equal(t, tt.unorderedOK, wrongOrder(strings.Fields(tt.stored), false) == nil)
 		})
 	}
 }

@@ -89,7 +89,7 @@ func runTorture(ctx context.Context, o tortureOptions, sys system) error {
 	}
 
 	duration := time.Duration(o.minutes * float64(time.Minute)).Round(time.Second / 10)
-	sys.say("Torture with seed %d for %v: %d workers, %d messages per second.", o.seed, duration, o.workers, o.rate)
+	sys.printLine("Torture with seed %d for %v: %d workers, %d messages per second.", o.seed, duration, o.workers, o.rate)
 	var sum tally
 	broken := o.rounds(ctx, duration, sys, &sum)
 	sum.print(sys.stdout)
@@ -97,7 +97,7 @@ func runTorture(ctx context.Context, o tortureOptions, sys system) error {
 		return fmt.Errorf("%w\nRepeat with: devenv torture --minutes %v --seed %d", broken, o.minutes, o.seed)
 	}
 
-	sys.say("\nEvery promise was kept. Seed %d.", o.seed)
+	sys.printLine("\nEvery promise was kept. Seed %d.", o.seed)
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (o tortureOptions) rounds(ctx context.Context, duration time.Duration, sys 
 }
 
 // newRound starts an environment for one kind of work.
-func (o tortureOptions) newRound(does work, sys system, seed uint64) (*round, error) {
+func (o tortureOptions) newRound(kind work, sys system, seed uint64) (*round, error) {
 	settings := []string{"WORKER_DRAIN_TIMEOUT=3s"}
 	r := &round{
 		sys:     sys,
@@ -133,7 +133,7 @@ func (o tortureOptions) newRound(does work, sys system, seed uint64) (*round, er
 		sent:    map[int64]traffic.Message{},
 	}
 	var p *provider
-	switch does {
+	switch kind {
 	case sends:
 		r.stream = traffic.NewMixedStream(seed, "t-")
 	case claims: // orders alone, so that an outage of the provider fails everything
@@ -144,7 +144,7 @@ func (o tortureOptions) newRound(does work, sys system, seed uint64) (*round, er
 		settings = append(settings, p.settings(seed)...)
 	}
 
-	e, err := newEnv(sys, o.programs, does, tortureLock, fault.Seed(seed, randomFaults()...), settings...)
+	e, err := newEnv(sys, o.programs, kind, tortureLock, fault.Seed(seed, randomFaults()...), settings...)
 	if err != nil {
 		return nil, errors.Join(err, p.close())
 	}

@@ -2,18 +2,18 @@ package fault
 
 import "time"
 
-// Kind names what an emulator does at a point besides waiting.
+// Kind is the type of fault to inject.
 type Kind int
 
-// The kinds. Each emulator documents which it can carry out and refuses the others loudly.
+// Fault kinds. Each emulator documents the kinds it supports and reports others as unsupported.
 const (
-	// None carries on normally.
+	// None continues normally.
 	None Kind = iota
-	// Drop cuts the connection without a reply.
+	// Drop closes the connection without a response.
 	Drop
-	// Silence never answers, and keeps the connection alive.
+	// Silence keeps the connection open but never responds.
 	Silence
-	// Refuse answers with Status and Substatus, or with the AMQP error Condition.
+	// Refuse responds with Status and Substatus, or with the AMQP error Condition.
 	Refuse
 	// Detach ends the AMQP link with Condition.
 	Detach
@@ -23,14 +23,14 @@ const (
 	CloseConnection
 	// Lag serves a read from a replica that has not seen the last write.
 	Lag
-	// Garble answers with a malformed reply.
+	// Garble sends a malformed response.
 	Garble
 )
 
-// An Action says what an emulator does at a point. The zero Action is no fault.
+// An Action describes the fault to inject at a [Point]. The zero Action injects nothing.
 type Action struct {
 	Kind Kind
-	// Delay is waited before anything else, by the clock of the emulator.
+	// Delay is how long to wait first. In a synctest bubble, it uses the fake clock.
 	Delay time.Duration
 	// Status is an HTTP status, or the status-code of an AMQP management reply.
 	Status int
@@ -41,20 +41,19 @@ type Action struct {
 	RetryHint  bool
 	// Condition is an AMQP error condition such as "amqp:link:detach-forced".
 	Condition string
-	// Body replaces the body of a refused HTTP request, and the description of an AMQP error or
-	// reply, when not empty.
+	// Body, if set, replaces the body of an HTTP error or the description of an AMQP error.
 	Body string
-	// Do is called before the action is carried out, for example to kill a process.
+	// Do, if set, is called after Delay and before the fault, for example to kill a process.
 	Do func()
 }
 
 // Wait returns an action that only delays.
 func Wait(d time.Duration) Action { return Action{Delay: d} }
 
-// DropReply returns an action that cuts the connection without a reply.
+// DropReply returns an action that closes the connection without a response.
 func DropReply() Action { return Action{Kind: Drop} }
 
-// Reply returns an action that answers with an HTTP status and a Cosmos DB substatus.
+// Reply returns an action that responds with an HTTP status and a Cosmos DB substatus.
 func Reply(status, substatus int) Action {
 	return Action{Kind: Refuse, Status: status, Substatus: substatus}
 }
@@ -64,11 +63,11 @@ func Throttle(after time.Duration) Action {
 	return Action{Kind: Refuse, Status: 429, Substatus: 3200, RetryAfter: after, RetryHint: true}
 }
 
-// Reject returns an action that refuses with an AMQP error condition.
+// Reject returns an action that responds with an AMQP error condition.
 func Reject(condition string) Action { return Action{Kind: Refuse, Condition: condition} }
 
 // DetachLink returns an action that detaches the link with an AMQP error condition.
 func DetachLink(condition string) Action { return Action{Kind: Detach, Condition: condition} }
 
-// Call returns an action that calls f and then carries on.
+// Call returns an action that calls f and then continues normally.
 func Call(f func()) Action { return Action{Do: f} }

@@ -1,10 +1,11 @@
-// Package fault plans what goes wrong in the embedded environment.
+// Package fault injects faults into the Service Bus and Cosmos DB emulators.
 //
-// A [Plan] is a script of rules, a seeded source of random faults, or both. The emulators ask it at
-// every point, before and after each effect, and carry out the [Action] it returns. No shipped code
-// knows of it. A Plan is safe for concurrent use; a nil *Plan plans nothing. Rules are matched in
-// the order in which they were added, and the first that matches wins; a rule counts every point it
-// matches, also when an earlier rule is applied there.
+// A [Plan] holds scripted rules, seeded random faults, or both. The emulators consult it before and
+// after each operation and apply the [Action] it returns. Production code has no fault hooks. A
+// Plan is safe for concurrent use, and a nil *Plan injects nothing.
+//
+// Rules are tried in the order in which they were added, and the first that applies wins. Every
+// rule counts each point it matches, even if an earlier rule wins there.
 package fault
 
 import (
@@ -13,30 +14,30 @@ import (
 	"sync"
 )
 
-// Phase tells the moment of a point relative to the effect of the operation.
+// Phase places a [Point] before or after its operation takes effect.
 type Phase int
 
 // The phases.
 const (
-	// Before is the moment at which nothing has been changed yet: a fault here loses the request.
+	// Before precedes any state change. A fault here loses the request.
 	Before Phase = iota
-	// After is the moment at which the effect has happened: a fault here loses the answer.
+	// After follows the state change. A fault here loses the response.
 	After
 )
 
-// A Point is one moment in an emulator at which a fault may be applied.
+// A Point is a place in an operation at which a fault can be injected.
 type Point struct {
 	// Op is the operation, as in the history: "servicebus.complete", "cosmosdb.create".
 	Op string
 	// Key is the MessageId or the document id, where the operation has one.
 	Key string
-	// Entity is the path of the queue or the subscription, where the operation is about one; each
-	// subscription of a topic has a copy of a message under the same MessageId.
+	// Entity is the queue or subscription path, if any. It distinguishes a topic's copies of a
+	// message, which share one MessageId.
 	Entity string
 	Phase  Phase
 }
 
-// Plan decides at each point whether something goes wrong.
+// Plan decides which fault, if any, to inject at each point.
 type Plan struct {
 	mu      sync.Mutex
 	rules   []*Rule
@@ -61,8 +62,8 @@ type Choice struct {
 // Script returns a plan that follows the rules.
 func Script(rules ...*Rule) *Plan { return &Plan{rules: rules} }
 
-// Seed returns a plan that draws faults from choices, the same for the same seed and the same
-// sequence of points.
+// Seed returns a plan that draws random faults from choices. It is deterministic for a given seed
+// and sequence of points.
 func Seed(seed uint64, choices ...Choice) *Plan {
 	return &Plan{random: &seeded{rng: rand.New(rand.NewPCG(seed, seed^0x9e3779b97f4a7c15)), choices: choices}}
 }
@@ -74,14 +75,14 @@ func (p *Plan) Add(rules ...*Rule) {
 	p.rules = append(p.rules, rules...)
 }
 
-// Clear removes every rule and the seeded choices: from now on nothing goes wrong.
+// Clear removes all rules and random choices.
 func (p *Plan) Clear() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.rules, p.random = nil, nil
 }
 
-// Applied returns how many faults have been carried out.
+// Applied returns the number of faults injected so far.
 func (p *Plan) Applied() int {
 	if p == nil {
 		return 0
@@ -91,7 +92,8 @@ func (p *Plan) Applied() int {
 	return p.applied
 }
 
-// At returns what happens at a point, and counts it. A nil plan returns the zero Action.
+// At returns the action for a point and updates the match counts. A nil plan returns the zero
+// Action.
 func (p *Plan) At(pt Point) Action {
 	if p == nil {
 		return Action{}

@@ -14,34 +14,33 @@ type Rule struct {
 	seen   int
 }
 
-// On starts a rule for operations that match the pattern, in the syntax of [path.Match]:
-// "cosmosdb.create", "servicebus.*". Unless told otherwise it is applied once, at the first match.
+// On starts a rule for operations that match a [path.Match] pattern, such as "cosmosdb.create" or
+// "servicebus.*". By default, the rule applies once, at the first match.
 func On(op string) *Rule { return &Rule{op: op, first: 1, count: 1} }
 
 // Key restricts the rule to one MessageId or document id.
 func (r *Rule) Key(key string) *Rule { r.key = key; return r }
 
-// Entity restricts the rule to the queue or the subscription at one path; paths do not depend on
-// case.
+// Entity restricts the rule to one queue or subscription path, ignoring case.
 func (r *Rule) Entity(path string) *Rule { r.entity = path; return r }
 
 // Nth applies the rule at the nth match, counted from 1.
 func (r *Rule) Nth(n int) *Rule { r.first = n; return r }
 
-// Times applies the rule at n matches in a row.
+// Times applies the rule to n consecutive matches.
 func (r *Rule) Times(n int) *Rule { r.count = n; return r }
 
-// Always applies the rule at every match from its first on.
+// Always applies the rule to every match, starting at [Rule.Nth].
 func (r *Rule) Always() *Rule { r.count = -1; return r }
 
-// Before sets the action, which comes before the effect.
+// Before injects a before the operation takes effect.
 func (r *Rule) Before(a Action) *Rule {
 	r.phase = Before
 	r.action = a
 	return r
 }
 
-// After sets the action, which comes after the effect.
+// After injects a after the operation takes effect.
 func (r *Rule) After(a Action) *Rule {
 	r.phase = After
 	r.action = a

@@ -2,7 +2,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 
-/** Counts checks, and prints one line for each that fails and one at the end. */
+/** Runs checks, and prints each failure and a summary. */
 final class Checks {
     interface Run {
         void run() throws Exception;

@@ -10,7 +10,7 @@ import java.util.Map;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 
-/** What a Java program does with a container, by the unmodified azure-cosmos in gateway mode. */
+/** Checks a container with the unmodified azure-cosmos SDK in gateway mode. */
 public final class Cosmos {
     static CosmosContainer container;
 
@@ -62,7 +62,7 @@ public final class Cosmos {
             Checks.equal(status(() -> read("2", "a")), 404);
         });
         c.check("a second create conflicts", () -> Checks.equal(status(() -> container.createItem(doc("1", "a"))), 409));
-        c.check("an ETag that is no longer current", () -> {
+        c.check("a stale ETag", () -> {
             CosmosItemRequestOptions o = new CosmosItemRequestOptions().setIfMatchETag((String) read("1", "a").get("_etag"));
             container.replaceItem(doc("1", "a", Map.entry("n", 5)), "1", new PartitionKey("a"), o);
             Checks.equal(status(() -> container.replaceItem(doc("1", "a", Map.entry("n", 6)), "1", new PartitionKey("a"), o)), 412);
@@ -84,7 +84,7 @@ public final class Cosmos {
             Checks.equal(status(() -> container.patchItem("p", new PartitionKey("a"), change, o, Map.class)), 412);
             Checks.equal(container.patchItem("p", new PartitionKey("a"), change, o.setFilterPredicate("from c where c.n = 3"), Map.class).getStatusCode(), 200);
         });
-        c.check("a batch happens as a whole or not at all", () -> {
+        c.check("a batch is atomic", () -> {
             CosmosBatch whole = CosmosBatch.createCosmosBatch(new PartitionKey("b"));
             whole.createItemOperation(doc("b1", "b", Map.entry("n", 1)));
             whole.upsertItemOperation(doc("b2", "b"));
@@ -128,14 +128,14 @@ public final class Cosmos {
             Checks.equal(query("SELECT VALUE c.n FROM c ORDER BY c.n DESC", "part0", Integer.class), List.of(9, 6, 3, 0));
             Checks.equal(query("SELECT VALUE COUNT(1) FROM c", "part2", Integer.class), List.of(4));
         });
-        c.check("queries over partitions: order, top, offset, count", () -> {
+        c.check("cross-partition queries: order, top, offset, count", () -> {
             Checks.equal(query("SELECT * FROM c WHERE c.kind = 'query'", null, Map.class).size(), 12);
             Checks.equal(query("SELECT VALUE c.n FROM c WHERE c.kind = 'query' ORDER BY c.n", null, Integer.class), IntStream.range(0, 12).boxed().collect(Collectors.toList()));
             Checks.equal(query("SELECT TOP 3 * FROM c WHERE c.kind = 'query'", null, Map.class).size(), 3);
             Checks.equal(query("SELECT VALUE c.n FROM c WHERE c.kind = 'query' ORDER BY c.n OFFSET 2 LIMIT 3", null, Integer.class), List.of(2, 3, 4));
             Checks.equal(query("SELECT VALUE COUNT(1) FROM c WHERE c.kind = 'query'", null, Integer.class), List.of(12));
         });
-        c.check("what is not implemented says so", () -> {
+        c.check("unsupported features fail", () -> {
             for (String text : List.of("SELECT DISTINCT c.pk FROM c", "SELECT VALUE SUM(c.n) FROM c", "SELECT 1")) {
                 Checks.equal(status(() -> query(text, "part0", Map.class)), 501);
             }

@@ -11,7 +11,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 
-/** What a Java program does with a queue, by the unmodified azure-messaging-servicebus. */
+/** Checks a queue with the unmodified azure-messaging-servicebus SDK. */
 public final class ServiceBus {
     static final String QUEUE = "java";
     static final String CONNECTION = System.getenv("CLIENTS_SERVICEBUS");
@@ -86,7 +86,7 @@ public final class ServiceBus {
             ServiceBusReceivedMessage again = receiver.receiveDeferredMessage(m.getSequenceNumber());
             Checks.equal(List.of(again.getMessageId(), again.getDeliveryCount()), List.of("d", 1L));
             receiver.complete(again);
-            // The client turns the service's message-not-found into an error of its own without a reason.
+            // The SDK converts message-not-found to a generic error without a reason.
             Checks.fails(ServiceBusException.class, () -> receiver.receiveDeferredMessage(m.getSequenceNumber()));
         });
         c.check("dead-letter and the dead-letter queue", () -> {

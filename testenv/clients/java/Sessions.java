@@ -5,7 +5,7 @@ import com.azure.messaging.servicebus.*;
 import java.time.Duration;
 import java.util.List;
 
-/** What a Java program does with a queue that requires sessions, by the unmodified azure-messaging-servicebus. */
+/** Checks a session queue with the unmodified azure-messaging-servicebus SDK. */
 public final class Sessions {
     static final String QUEUE = "java-sessions";
 
@@ -22,7 +22,7 @@ public final class Sessions {
         ServiceBusSenderClient sender = ServiceBus.builder(ServiceBus.CONNECTION).sender().queueName(QUEUE).buildClient();
         ServiceBusSessionReceiverClient sessions = sessions();
 
-        c.check("a session by its name, in order", () -> {
+        c.check("a named session delivers in order", () -> {
             sender.sendMessages(List.of(message("a", "a1"), message("b", "b1"), message("a", "a2")));
             try (ServiceBusReceiverClient r = sessions.acceptSession("a")) {
                 Checks.equal(r.getSessionId(), "a");
@@ -40,7 +40,7 @@ public final class Sessions {
                 r.complete(m);
             }
         });
-        c.check("a session that another has locked", () -> {
+        c.check("a session locked by another receiver", () -> {
             try (ServiceBusReceiverClient r = sessions.acceptSession("held"); ServiceBusSessionReceiverClient other = sessions()) {
                 Checks.equal(Checks.fails(AmqpException.class, () -> other.acceptSession("held")).getErrorCondition(), AmqpErrorCondition.SESSION_CANNOT_BE_LOCKED);
             }

@@ -6,7 +6,7 @@ import java.time.OffsetDateTime;
 import java.util.ArrayList;
 import java.util.List;
 
-/** What a Java program does with a topic and its subscriptions, by the unmodified azure-messaging-servicebus. */
+/** Checks a topic and its subscriptions with the unmodified azure-messaging-servicebus SDK. */
 public final class Topics {
     static final String TOPIC = "java-events";
 
@@ -40,7 +40,7 @@ public final class Topics {
         Checks c = new Checks(args);
         ServiceBusSenderClient sender = ServiceBus.builder(ServiceBus.CONNECTION).sender().topicName(TOPIC).buildClient();
 
-        c.check("each subscription gets what its rules select", () -> {
+        c.check("rules filter each subscription", () -> {
             sender.sendMessages(List.of(message("small", "order", 40, "blue"), message("large", "orders", 400, "blue"), message("other", "invoice", 4000, "red")));
             Checks.equal(ids(completed("all", null, 3)), List.of("small", "large", "other"));
             ServiceBusReceivedMessage m = completed("large", null, 1).get(0);

@@ -1,5 +1,5 @@
-// What a JavaScript program does with the administration API, by the unmodified @azure/service-bus. The client knows only
-// https on the port of AMQP, so that its requests are sent to the address of the management endpoint instead.
+// Checks the administration API with the unmodified @azure/service-bus SDK.
+// It supports only HTTPS on the AMQP port, so requests are redirected to the management endpoint.
 import { ServiceBusAdministrationClient } from "@azure/service-bus";
 import { check, equal, fails, finish } from "./checks.js";
 

@@ -1,5 +1,5 @@
-// Counts checks, and prints one line for each that fails and one at the end.
-const wanted = process.argv[2]; // a part of the names of the checks to run, or nothing for all
+// Runs checks, and prints each failure and a summary.
+const wanted = process.argv[2]; // optional substring filter on check names
 let passed = 0;
 const failed = [];
 

@@ -1,4 +1,4 @@
-// What a JavaScript program does with a container, by the unmodified @azure/cosmos.
+// Checks a container with the unmodified @azure/cosmos SDK.
 import { CosmosClient, BulkOperationType } from "@azure/cosmos";
 import { check, equal, fails, finish } from "./checks.js";
 
@@ -14,7 +14,7 @@ const { container: tenants } = await database.containers.createIfNotExists({
   id: "tenants", partitionKey: { paths: ["/tenant", "/user"], kind: "MultiHash", version: 2 },
 });
 
-await check("the definition of a container is filled in", async () => {
+await check("container defaults", async () => {
   const { resource } = await container.read();
   equal([resource.partitionKey.kind, resource.indexingPolicy.indexingMode, resource.conflictResolutionPolicy.mode], ["Hash", "consistent", "LastWriterWins"]);
 });
@@ -42,7 +42,7 @@ await check("a second create conflicts", async () => {
   equal((await fails(() => container.items.create({ id: "1", pk: "a" }))).code, 409);
 });
 
-await check("an ETag that is no longer current", async () => {
+await check("a stale ETag", async () => {
   const { etag } = await container.item("1", "a").read();
   await container.item("1", "a").replace({ id: "1", pk: "a", n: 5 }, { accessCondition: { type: "IfMatch", condition: etag } });
   const error = await fails(() => container.item("1", "a").replace({ id: "1", pk: "a", n: 6 }, { accessCondition: { type: "IfMatch", condition: etag } }));
@@ -57,7 +57,7 @@ await check("a replace with another id is a rename", async () => {
   equal((await container.item("new", "a").delete()).statusCode, 204);
 });
 
-await check("patch: operations alone, with a condition, and move", async () => {
+await check("patch: bare operations, with a condition, and move", async () => {
   await container.items.create({ id: "p", pk: "a", n: 1, from: { x: 7 }, list: [1] });
   const { resource } = await container.item("p", "a").patch([
     { op: "set", path: "/name", value: "x" }, { op: "incr", path: "/n", value: 2 }, { op: "add", path: "/list/-", value: 2 }, { op: "move", from: "/from/x", path: "/to" },
@@ -71,7 +71,7 @@ await check("patch: operations alone, with a condition, and move", async () => {
   await container.item("p", "a").delete();
 });
 
-await check("a batch happens as a whole", async () => {
+await check("a batch commits", async () => {
   const { result } = await container.items.batch([
     { operationType: "Create", resourceBody: { id: "b1", pk: "b", n: 1 } }, { operationType: "Upsert", resourceBody: { id: "b2", pk: "b" } }, { operationType: "Read", id: "b1" },
   ], "b");
@@ -79,7 +79,7 @@ await check("a batch happens as a whole", async () => {
   equal(result[2].resourceBody.n, 1);
 });
 
-await check("a batch happens not at all", async () => {
+await check("a failed batch rolls back", async () => {
   const { result, code } = await container.items.batch([
     { operationType: "Create", resourceBody: { id: "b3", pk: "b" } }, { operationType: "Create", resourceBody: { id: "b1", pk: "b" } },
   ], "b");
@@ -100,7 +100,7 @@ await check("ETags and conditions in a batch", async () => {
   equal((await container.item("b1", "b").read()).resource.n, 2);
 });
 
-await check("a bulk over several partitions", async () => {
+await check("cross-partition bulk", async () => {
   const list = await container.items.executeBulkOperations([
     { operationType: BulkOperationType.Create, partitionKey: "x", resourceBody: { id: "k1", pk: "x" } },
     { operationType: BulkOperationType.Create, partitionKey: "y", resourceBody: { id: "k2", pk: "y" } },
@@ -122,7 +122,7 @@ await check("queries in one partition", async () => {
   equal(await query("SELECT VALUE COUNT(1) FROM c", { partitionKey: "part2" }), [4]);
 });
 
-await check("queries over partitions: order, top, offset, count", async () => {
+await check("cross-partition queries: order, top, offset, count", async () => {
   equal((await query("SELECT * FROM c WHERE c.kind = 'query'")).length, 12);
   equal(await query("SELECT VALUE c.n FROM c WHERE c.kind = 'query' ORDER BY c.n", { maxItemCount: 5 }), [...Array(12).keys()]);
   equal((await query("SELECT c.n FROM c WHERE c.kind = 'query' ORDER BY c.n DESC")).map((d) => d.n)[0], 11);
@@ -131,7 +131,7 @@ await check("queries over partitions: order, top, offset, count", async () => {
   equal(await query("SELECT VALUE COUNT(1) FROM c WHERE c.kind = 'query'"), [12]);
 });
 
-await check("what is not implemented says so", async () => {
+await check("unsupported features fail", async () => {
   for (const text of ["SELECT DISTINCT c.pk FROM c", "SELECT VALUE SUM(c.n) FROM c", "SELECT * FROM c JOIN l IN c.list", "SELECT 1"]) {
     const error = await fails(() => query(text, { partitionKey: "part0" }));
     equal(error.code, 501, text);
@@ -140,7 +140,7 @@ await check("what is not implemented says so", async () => {
   equal(error.code, 501);
 });
 
-await check("a prefix of a hierarchical key has no other tenant's documents", async () => {
+await check("a hierarchical key prefix excludes other tenants", async () => {
   for (const [tenant, user] of [["t1", "u1"], ["t1", "u2"], ["t2", "u1"]]) await tenants.items.create({ id: `${tenant}${user}`, tenant, user });
   const { resources } = await tenants.items.query("SELECT VALUE c.id FROM c", { partitionKey: ["t1"] }).fetchAll();
   equal(resources.sort(), ["t1u1", "t1u2"]);

@@ -1,4 +1,4 @@
-// What a JavaScript program does with a queue, by the unmodified @azure/service-bus.
+// Checks a queue with the unmodified @azure/service-bus SDK.
 import { ServiceBusClient } from "@azure/service-bus";
 import { check, equal, fails, finish } from "./checks.js";
 
@@ -124,11 +124,11 @@ await check("schedule and cancel", async () => {
   equal((await fails(() => sender.cancelScheduledMessages(other))).code, "MessageNotFound");
   const [m] = await receive();
   equal(m.messageId, "s1");
-  equal(m.enqueuedTimeUtc >= new Date(at - 50), true, "not before its time");
+  equal(m.enqueuedTimeUtc >= new Date(at - 50), true, "not enqueued early");
   await receiver.completeMessage(m);
 });
 
-await check("renew a lock, and settle after it has ended", async () => {
+await check("renew a lock, and settle after it expires", async () => {
   await sender.sendMessages({ body: "x", messageId: "lock" });
   const [m] = await receive();
   const before = m.lockedUntilUtc;
@@ -157,7 +157,7 @@ await check("subscribe", async () => {
   });
   await sender.sendMessages([1, 2, 3, 4, 5].map((i) => ({ body: i, messageId: `sub${i}` })));
   await done;
-  await new Promise((r) => setTimeout(r, 200)); // for the last to be completed
+  await new Promise((r) => setTimeout(r, 200)); // wait for the last completion
   await r.close();
   equal(seen.sort(), ["sub1", "sub2", "sub3", "sub4", "sub5"]);
   await empty();

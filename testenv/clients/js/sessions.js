@@ -1,4 +1,4 @@
-// What a JavaScript program does with a queue that requires sessions, by the unmodified @azure/service-bus.
+// Checks a session queue with the unmodified @azure/service-bus SDK.
 import { ServiceBusClient } from "@azure/service-bus";
 import { check, equal, fails, finish } from "./checks.js";
 
@@ -20,7 +20,7 @@ async function receive(from, n = 1) {
 
 const ids = (ms) => ms.map((m) => m.messageId);
 
-await check("a session by its name, in order", async () => {
+await check("a named session delivers in order", async () => {
   await sender.sendMessages([message("a", "a1"), message("b", "b1"), message("a", "a2")]);
   const r = await client.acceptSession(queue, "a");
   equal(r.sessionId, "a");
@@ -42,11 +42,11 @@ await check("the next session", async () => {
   await r.close();
 });
 
-await check("no session is a timeout", async () => {
+await check("accept times out without a session", async () => {
   equal((await fails(() => client.acceptNextSession(queue))).code, "ServiceTimeout");
 });
 
-await check("a session that another has locked", async () => {
+await check("a session locked by another receiver", async () => {
   const r = await client.acceptSession(queue, "held");
   equal((await fails(() => client.acceptSession(queue, "held"))).code, "SessionCannotBeLocked");
   await r.close();

@@ -1,4 +1,4 @@
-// What a JavaScript program does with a topic, its subscriptions and their rules, by the unmodified @azure/service-bus.
+// Checks topics, subscriptions and rules with the unmodified @azure/service-bus SDK.
 import { ServiceBusClient } from "@azure/service-bus";
 import { check, equal, fails, finish } from "./checks.js";
 
@@ -27,7 +27,7 @@ async function completed(from, n = 1) {
 
 const ids = (ms) => ms.map((m) => m.messageId);
 
-await check("each subscription gets what its rules select", async () => {
+await check("rules filter each subscription", async () => {
   await sender.sendMessages([
     { body: 1, messageId: "small", subject: "order", applicationProperties: { amount: 40, color: "blue" } },
     { body: 2, messageId: "large", subject: "orders", applicationProperties: { amount: 400, color: "blue" } },

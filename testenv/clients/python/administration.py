@@ -1,5 +1,7 @@
-"""What a Python program does with the administration API, by the unmodified azure-servicebus. The client knows only https on
-the port of AMQP, so that its requests are sent to the address of the management endpoint instead."""
+"""Checks the administration API with the unmodified azure-servicebus SDK.
+
+The SDK supports only HTTPS on the AMQP port, so requests are redirected to the management endpoint.
+"""
 import datetime
 import os
 from urllib.parse import urlsplit

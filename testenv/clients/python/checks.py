@@ -1,11 +1,11 @@
-"""Counts checks, and prints one line for each that fails and one at the end."""
+"""Runs checks, and prints each failure and a summary."""
 import sys
 
 _passed, _failed = 0, []
 
 
 def check(name):
-    """Runs the function at once."""
+    """Decorator that runs the function immediately."""
 
     def run(f):
         global _passed

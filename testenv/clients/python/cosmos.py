@@ -1,4 +1,4 @@
-"""What a Python program does with a container, by the unmodified azure-cosmos."""
+"""Checks a container with the unmodified azure-cosmos SDK."""
 import os
 import time
 
@@ -28,7 +28,7 @@ def _():
     fails(CosmosResourceNotFoundError, lambda: container.read_item("2", "a"))
 
 
-@check("items instead of ids: addresses by _self")
+@check("addressing items by _self link")
 def _():
     item = container.read_item("1", "a")
     equal(container.read_item(item, "a")["n"], 2)
@@ -51,7 +51,7 @@ def _():
     fails(CosmosResourceExistsError, lambda: container.create_item({"id": "1", "pk": "a"}))
 
 
-@check("an ETag that is no longer current")
+@check("a stale ETag")
 def _():
     etag = container.read_item("1", "a")["_etag"]
     replace = lambda n: container.replace_item("1", {"id": "1", "pk": "a", "n": n}, etag=etag, match_condition=MatchConditions.IfNotModified)
@@ -79,7 +79,7 @@ def _():
     container.delete_item("p", "a")
 
 
-@check("a batch happens as a whole or not at all")
+@check("a batch is atomic")
 def _():
     results = container.execute_item_batch([
         ("create", ({"id": "b1", "pk": "b", "n": 1},)), ("upsert", ({"id": "b2", "pk": "b"},)), ("read", ("b1",)),
@@ -125,7 +125,7 @@ def _():
     equal(query("SELECT VALUE COUNT(1) FROM c", partition_key="part2"), [4])
 
 
-@check("queries over partitions: order, top, offset, count")
+@check("cross-partition queries: order, top, offset, count")
 def _():
     every = {"enable_cross_partition_query": True}
     equal(len(query("SELECT * FROM c WHERE c.kind = 'query'", **every)), 12)
@@ -135,14 +135,14 @@ def _():
     equal(query("SELECT VALUE COUNT(1) FROM c WHERE c.kind = 'query'", **every), [12])
 
 
-@check("what is not implemented says so")
+@check("unsupported features fail")
 def _():
     for text in ("SELECT DISTINCT c.pk FROM c", "SELECT * FROM c JOIN l IN c.list", "SELECT 1"):
         equal(fails(CosmosHttpResponseError, lambda: query(text, partition_key="part0")).status_code, 501, text)
     equal(fails(CosmosHttpResponseError, lambda: container.delete_all_items_by_partition_key("part0")).status_code, 501)
 
 
-@check("a prefix of a hierarchical key has no other tenant's documents")
+@check("a hierarchical key prefix excludes other tenants")
 def _():
     for tenant, user in (("t1", "u1"), ("t1", "u2"), ("t2", "u1")):
         tenants.create_item({"id": tenant + user, "tenant": tenant, "user": user})
@@ -150,7 +150,7 @@ def _():
     equal(sorted(got), ["t1u1", "t1u2"])
 
 
-@check("a range of one key has no other key's documents")
+@check("a single-key range excludes other keys")
 def _():
     only = container.feed_range_from_partition_key("part1")
     equal(sorted(query("SELECT VALUE c.id FROM c", feed_range=only)), ["q1", "q10", "q4", "q7"])

@@ -1,4 +1,4 @@
-"""What a Python program does with a queue, by the unmodified azure-servicebus."""
+"""Checks a queue with the unmodified azure-servicebus SDK."""
 import datetime
 import os
 import time
@@ -27,7 +27,7 @@ def receive(n=1, source=None):
 
 
 def empty(**kwargs):
-    # A receiver of its own: the client leaves its credit with the service, and the next message would go there.
+    # Use a separate receiver: the SDK leaves credit on the link, which would take the next message.
     with client.get_queue_receiver(QUEUE, **kwargs) as r:
         equal(len(r.receive_messages(max_wait_time=0.3)), 0, "messages left")
 
@@ -169,7 +169,7 @@ def _():
     empty()
 
 
-@check("an iterator ends when nothing comes")
+@check("an iterator ends when the queue is idle")
 def _():
     sender.send_messages([ServiceBusMessage(str(i), message_id=f"it{i}") for i in range(3)])
     seen = []
@@ -189,7 +189,7 @@ def _():
 
 @check("a queue that does not exist")
 def _():
-    # The client's own live test expects this error: the service answers the put-token with 404.
+    # The SDK's live test expects this error: Azure responds to put-token with 404.
     fails(ServiceBusAuthenticationError, lambda: client.get_queue_sender("nowhere").send_messages(ServiceBusMessage("x")))
 
 

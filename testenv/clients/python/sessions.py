@@ -1,4 +1,4 @@
-"""What a Python program does with a queue that requires sessions, by the unmodified azure-servicebus."""
+"""Checks a session queue with the unmodified azure-servicebus SDK."""
 import os
 import time
 
@@ -30,7 +30,7 @@ def ids(ms):
     return [m.message_id for m in ms]
 
 
-@check("a session by its name, in order")
+@check("a named session delivers in order")
 def _():
     sender.send_messages([message("a", "a1"), message("b", "b1"), message("a", "a2")])
     with client.get_queue_receiver(QUEUE, session_id="a") as r:
@@ -51,7 +51,7 @@ def _():
         r.complete_message(m)
 
 
-@check("no session is a timeout")
+@check("accept times out without a session")
 def _():
     def accept():
         with client.get_queue_receiver(QUEUE, session_id=NEXT_AVAILABLE_SESSION, max_wait_time=2):
@@ -59,7 +59,7 @@ def _():
     fails(OperationTimeoutError, accept)
 
 
-@check("a session that another has locked")
+@check("a session locked by another receiver")
 def _():
     def accept():
         with client.get_queue_receiver(QUEUE, session_id="held"):

@@ -1,4 +1,4 @@
-"""What a Python program does with a topic and its subscriptions, by the unmodified azure-servicebus."""
+"""Checks a topic and its subscriptions with the unmodified azure-servicebus SDK."""
 import datetime
 import os
 
@@ -29,7 +29,7 @@ def ids(ms):
     return [m.message_id for m in ms]
 
 
-@check("each subscription gets what its rules select")
+@check("rules filter each subscription")
 def _():
     sender.send_messages([
         ServiceBusMessage("1", message_id="small", subject="order", application_properties={"amount": 40, "color": "blue"}),

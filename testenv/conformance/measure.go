@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,8 +13,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/orderworker/orderworker/testenv/cosmosdb"
 )
 
 // maxRun is the timeout for one suite.
@@ -113,82 +110,6 @@ func (s *suite) run(ctx context.Context, environ []string) ([]byte, error) {
 		return nil, fmt.Errorf("running the upstream tests: %w\n%s", errors.Join(err, ctx.Err()), output.Bytes())
 	}
 	return output.Bytes(), nil
-}
-
-// cosmosGateways serves an account through its routing and compute gateways.
-type cosmosGateways struct {
-	trusted      string // path of the certificate bundle
-	account      *cosmosdb.Account
-	servers      []*cosmosdb.Server
-	certificates []byte
-	at           addresses
-}
-
-// openAccount starts an account with the settings that the upstream tests expect of Microsoft's
-// emulator.
-func openAccount(context.Context) (subject, error) {
-	routing, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, fmt.Errorf("opening a port: %w", err)
-	}
-
-	compute, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("opening a port: %w", err), routing.Close())
-	}
-
-	advertised := routing.Addr().String()
-	account, err := cosmosdb.New(
-		cosmosdb.Options{Consistency: "Strong", AcceptTokens: true, AdvertisedHost: advertised})
-	if err != nil {
-		return nil, errors.Join(err, routing.Close(), compute.Close())
-	}
-
-	d := &cosmosGateways{account: account, at: addresses{
-		routing:    fmt.Sprintf("localhost:%d", routing.Addr().(*net.TCPAddr).Port),
-		advertised: advertised,
-		compute:    fmt.Sprintf("localhost:%d", compute.Addr().(*net.TCPAddr).Port),
-	}}
-
-	first, err := account.ServeTLS(routing)
-	if err != nil {
-		return nil, errors.Join(err, routing.Close(), compute.Close())
-	}
-
-	d.add(first)
-	second, err := cosmosdb.ServeTLS(compute, account.ComputeGateway())
-	if err != nil {
-		return nil, errors.Join(err, d.close(), compute.Close())
-	}
-
-	d.add(second)
-	return d, nil
-}
-
-func (d *cosmosGateways) add(s *cosmosdb.Server) {
-	d.servers = append(d.servers, s)
-	d.certificates = append(d.certificates, s.CertificatePEM()...)
-}
-
-func (d *cosmosGateways) prepare(ctx context.Context, dir string) (*suite, error) {
-	d.trusted = filepath.Join(dir, "trusted.pem")
-	if err := os.WriteFile(d.trusted, d.certificates, 0o600); err != nil {
-		return nil, fmt.Errorf("writing the certificates: %w", err)
-	}
-	return prepare(ctx, dir, d.at)
-}
-
-func (d *cosmosGateways) environ() []string {
-	return []string{"EMULATOR=true", "SSL_CERT_FILE=" + d.trusted}
-}
-func (d *cosmosGateways) refusals() []string { return d.account.Refusals() }
-
-func (d *cosmosGateways) close() error {
-	var errs []error
-	for _, s := range d.servers {
-		errs = append(errs, s.Close())
-	}
-	return errors.Join(append(errs, d.account.Close())...)
 }
 
 // removeAll removes a copy of the module cache, whose directories are read-only.

@@ -3,47 +3,19 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 )
-
-const module = "github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 // suite is a copy of the upstream package with its address replaced.
 type suite struct {
 	dir    string
 	binary string
 	tests  []string
-}
-
-// addresses are where the tests find the emulator, as host:port.
-type addresses struct{ routing, advertised, compute string }
-
-// prepare copies the upstream package into dir, points it at the addresses, and builds it.
-func prepare(ctx context.Context, dir string, at addresses) (*suite, error) {
-	source, err := locate(ctx, module)
-	if err != nil {
-		return nil, err
-	}
-
-	s := &suite{dir: filepath.Join(dir, "azcosmos"), binary: filepath.Join(dir, "azcosmos.test")}
-	if err := os.CopyFS(s.dir, os.DirFS(source)); err != nil {
-		return nil, fmt.Errorf("copying the upstream tests: %w", err)
-	}
-	if err := redirect(s.dir, at); err != nil {
-		return nil, err
-	}
-	if s.tests, err = emulatorTests(s.dir); err != nil {
-		return nil, err
-	}
-
-	return s, s.build(ctx)
 }
 
 // locate returns the module cache directory of the version in go.mod.
@@ -61,32 +33,6 @@ func locate(ctx context.Context, module string) (string, error) {
 
 // replacement is a text substitution in an upstream test file.
 type replacement struct{ file, old, new string }
-
-// redirect replaces the addresses. The address inside the tests' fake token stays.
-func redirect(dir string, at addresses) error {
-	return replaceAll(dir, module, []replacement{
-		{
-			"emulator_test.go",
-			`newEmulatorTestsWithEndpoint(t, "https://localhost:8081/")`,
-			`newEmulatorTestsWithEndpoint(t, "https://` + at.routing + `/")`,
-		},
-		{
-			"emulator_test.go",
-			`newEmulatorTestsWithEndpoint(t, "https://localhost:8903/")`,
-			`newEmulatorTestsWithEndpoint(t, "https://` + at.compute + `/")`,
-		},
-		{
-			"emulator_cosmos_global_endpoint_manager_test.go",
-			`"https://localhost:8081/"`,
-			`"https://` + at.routing + `/"`,
-		},
-		{
-			"emulator_cosmos_global_endpoint_manager_test.go",
-			`"https://127.0.0.1:8081/"`,
-			`"https://` + at.advertised + `/"`,
-		},
-	})
-}
 
 // replaceAll applies replacements to a copy of a module. Each one must match.
 func replaceAll(dir, module string, list []replacement) error {
@@ -116,30 +62,6 @@ func replaceFile(path string, text []byte) error {
 		return fmt.Errorf("replacing an address in the upstream tests: %w", err)
 	}
 	return nil
-}
-
-var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\)`)
-
-// emulatorTests lists the tests that need an emulator.
-func emulatorTests(dir string) ([]string, error) {
-	files, err := filepath.Glob(filepath.Join(dir, "emulator_cosmos_*_test.go"))
-	if err != nil || len(files) == 0 {
-		return nil, errors.Join(errors.New("the upstream package has no emulator tests"), err)
-	}
-
-	var names []string
-	for _, f := range files {
-		text, err := os.ReadFile(f)
-		if err != nil {
-			return nil, fmt.Errorf("reading the upstream tests: %w", err)
-		}
-		for _, m := range testFunction.FindAllSubmatch(text, -1) {
-			names = append(names, string(m[1]))
-		}
-	}
-
-	slices.Sort(names)
-	return names, nil
 }
 
 // build compiles the tests. The copy is a separate module with its own go.sum.

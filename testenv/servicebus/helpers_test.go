@@ -2,8 +2,10 @@ package servicebus_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -164,4 +166,24 @@ func (w *env) ops() []string {
 		}
 	}
 	return ops
+}
+
+// bubble runs f in a synctest bubble with a broker and an in-memory client.
+func bubble(t *testing.T, o servicebus.Options, f func(t *testing.T, w *env)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { f(t, start(t, o)) })
+}
+
+func requireCode(t *testing.T, code azservicebus.Code, err error) {
+	t.Helper()
+	var e *azservicebus.Error
+	require.True(t, errors.As(err, &e), "want code %s, got %v", code, err)
+	require.Equal(t, code, e.Code)
+}
+
+// withQueue returns options with the queue orders, modified by f.
+func withQueue(f func(q *servicebus.Queue)) servicebus.Options {
+	q := orders()
+	f(&q)
+	return servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{q}}}
 }

@@ -2,7 +2,6 @@ package servicebus_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,19 +13,6 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
-
-// bubble runs f in a synctest bubble with a broker and an in-memory client.
-func bubble(t *testing.T, o servicebus.Options, f func(t *testing.T, w *env)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) { f(t, start(t, o)) })
-}
-
-func requireCode(t *testing.T, code azservicebus.Code, err error) {
-	t.Helper()
-	var e *azservicebus.Error
-	require.True(t, errors.As(err, &e), "want code %s, got %v", code, err)
-	require.Equal(t, code, e.Code)
-}
 
 func TestLock_ExpiryCountsDelivery(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {

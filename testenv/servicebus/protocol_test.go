@@ -16,16 +16,6 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// receive opens a link in peek-lock mode.
-func (c *rawClient) receive(address string, credit int32) *goamqp.Receiver {
-	c.t.Helper()
-	r, err := c.session.NewReceiver(within(c.t, time.Minute), address, &goamqp.ReceiverOptions{
-		Credit: credit, SettlementMode: goamqp.ReceiverSettleModeSecond.Ptr(),
-	})
-	require.NoError(c.t, err)
-	return r
-}
-
 func TestConnection_HeartbeatsKeepItOpen(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c := w.raw()

@@ -13,13 +13,6 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// withQueue returns options with the queue orders, modified by f.
-func withQueue(f func(q *servicebus.Queue)) servicebus.Options {
-	q := orders()
-	f(&q)
-	return servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{q}}}
-}
-
 func TestExpiry_DropsOrDeadLetters(t *testing.T) {
 	for name, keep := range map[string]bool{"dropped": false, "dead-lettered": true} {
 		t.Run(name, func(t *testing.T) {

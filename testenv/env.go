@@ -105,8 +105,11 @@ func New(o Options) (*Env, error) {
 		return nil, err
 	}
 
-	o.Broker.Config, o.Broker.Faults, o.Broker.History = config, o.Faults, o.History
-	o.Account.Faults, o.Account.History = o.Faults, o.History
+	o.Broker.Config = config
+	o.Broker.Faults = o.Faults
+	o.Broker.History = o.History
+	o.Account.Faults = o.Faults
+	o.Account.History = o.History
 	broker, brokerErr := servicebus.New(o.Broker)
 	account, accountErr := newAccount(o)
 	if err := errors.Join(brokerErr, accountErr); err != nil {

@@ -35,13 +35,19 @@ func TestEnv_SharesOneHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env, err := testenv.New(testenv.Options{Adjust: func(q *servicebus.Queue) { q.LockDuration = 7 * time.Second }})
 		require.NoError(t, err)
-		_, err = env.Broker.Send("orders", amqp.Message{Properties: &amqp.Properties{MessageID: "1"}, BodyKind: amqp.BodyData, Data: [][]byte{{1}}})
+		_, err = env.Broker.Send("orders", amqp.Message{
+			Properties: &amqp.Properties{MessageID: "1"},
+			BodyKind:   amqp.BodyData,
+			Data:       [][]byte{{1}},
+		})
 		require.NoError(t, err)
+
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/", nil)
 		require.NoError(t, err)
 		resp, err := env.Account.Transport().Do(req)
 		require.NoError(t, err)
 		require.NoError(t, resp.Body.Close())
+
 		events := env.History.Events()
 		require.Len(t, events, 2)
 		require.Equal(t, history.Send, events[0].Op)
@@ -58,6 +64,7 @@ func TestServe_UsesFreePortsAndStops(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, `{"status":"healthy"}`, get(t, "http://"+at.Management+"/health"))
 	require.Contains(t, get(t, "http://"+at.Management+"/queues"), `"orders":{"active":0`)
+
 	settings := map[string]string{}
 	for _, s := range env.Settings() {
 		settings[s.Name] = s.Value
@@ -117,6 +124,7 @@ func TestServe_StopsWithContext(t *testing.T) {
 	require.NoError(t, err)
 	cancel()
 	require.NoError(t, env.Close())
+
 	counts, err := env.Broker.Counts("orders")
 	require.NoError(t, err)
 	require.Zero(t, counts.Total())
@@ -130,9 +138,19 @@ func TestNew_RejectsInvalidOptions(t *testing.T) {
 		want    string
 	}{
 		{"invalid JSON", testenv.Options{Config: strings.NewReader("{")}, "configuration"},
-		{"a configuration without queues", testenv.Options{Config: strings.NewReader(`{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[]}]}}`)}, "queue"},
+		{
+			"a configuration without queues",
+			testenv.Options{
+				Config: strings.NewReader(`{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[]}]}}`),
+			},
+			"queue",
+		},
 		{"unknown queue", testenv.Options{Config: strings.NewReader(two), Queue: "c"}, `no queue "c"`},
-		{"invalid lock duration", testenv.Options{Adjust: func(q *servicebus.Queue) { q.LockDuration = time.Hour }}, "LockDuration"},
+		{
+			"invalid lock duration",
+			testenv.Options{Adjust: func(q *servicebus.Queue) { q.LockDuration = time.Hour }},
+			"LockDuration",
+		},
 		{"invalid partition key", testenv.Options{PartitionKey: "pk"}, "pk"},
 	}
 

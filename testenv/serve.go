@@ -61,7 +61,8 @@ func (e *Env) Serve(ctx context.Context, wanted Addresses) (Addresses, error) {
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	s.stop, s.errs = cancel, make(chan error, 2)
+	s.stop = cancel
+	s.errs = make(chan error, 2)
 	s.running.Go(func() {
 		err := e.Broker.Serve(ctx, listeners[0])
 		if errors.Is(err, servicebus.ErrClosed) { // the broker closed before it took ownership of the listener

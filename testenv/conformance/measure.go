@@ -104,7 +104,8 @@ func (s *suite) run(ctx context.Context, environ []string) ([]byte, error) {
 	cmd.Dir = s.dir
 	cmd.Env = append(os.Environ(), environ...)
 	var output bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	err := cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && (!exited || ctx.Err() != nil) {
 		return nil, fmt.Errorf("running the upstream tests: %w\n%s", errors.Join(err, ctx.Err()), output.Bytes())

@@ -52,7 +52,8 @@ var (
 		dir:   "admin",
 		files: []string{"admin_client_test.go", "admin_client_topic_filtercount_live_test.go"},
 		live: regexp.MustCompile(
-			`\b(newAdminClientForTest|setupLowPrivTest|createAdminClientWithTestTopic|createTestSub|testCreateQueue|testTopicCreation)\(`,
+			`\b(newAdminClientForTest|setupLowPrivTest|createAdminClientWithTestTopic|createTestSub|` +
+				`testCreateQueue|testTopicCreation)\(`,
 		),
 	}
 )
@@ -174,7 +175,8 @@ func openQueues(tests livePackage) func(context.Context) (subject, error) {
 			q.settings = append(
 				q.settings,
 				fmt.Sprintf(
-					"SERVICEBUS_CONNECTION_STRING%s=Endpoint=sb://%s;SharedAccessKeyName=key%s;SharedAccessKey=secret%s;UseDevelopmentEmulator=true",
+					"SERVICEBUS_CONNECTION_STRING%s=Endpoint=sb://%s;SharedAccessKeyName=key%s;"+
+						"SharedAccessKey=secret%s;UseDevelopmentEmulator=true",
 					name,
 					listeners[0].Addr(),
 					name,

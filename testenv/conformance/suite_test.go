@@ -23,21 +23,31 @@ func TestReport_ExitCodeAndSummary(t *testing.T) {
 		code    int
 		want    string
 	}{
-		{"all pass", map[string]string{"TestA": passed}, 0, "azcosmos emulator tests: 1 passed, 0 failed, 0 skipped of 1\n"},
+		{
+			"all pass",
+			map[string]string{"TestA": passed},
+			0,
+			"azcosmos emulator tests: 1 passed, 0 failed, 0 skipped of 1\n",
+		},
 		{"all are skipped", map[string]string{"TestA": skipped}, 1,
-			"skipped: TestA\nNOTHING PASSED: every test failed or was skipped\nazcosmos emulator tests: 0 passed, 0 failed, 1 skipped of 1\n"},
+			"skipped: TestA\nNOTHING PASSED: every test failed or was skipped\n" +
+				"azcosmos emulator tests: 0 passed, 0 failed, 1 skipped of 1\n"},
 		{"only a known failure", map[string]string{"TestKnown": failed}, 1,
-			"known failure: TestKnown: because\nNOTHING PASSED: every test failed or was skipped\nazcosmos emulator tests: 0 passed, 1 failed, 0 skipped of 1\n"},
+			"known failure: TestKnown: because\nNOTHING PASSED: every test failed or was skipped\n" +
+				"azcosmos emulator tests: 0 passed, 1 failed, 0 skipped of 1\n"},
 		{"another failure", map[string]string{"TestA": failed, "TestB": skipped}, 1,
-			"FAILED: TestA\nskipped: TestB\nNOTHING PASSED: every test failed or was skipped\nazcosmos emulator tests: 0 passed, 1 failed, 1 skipped of 2\n"},
+			"FAILED: TestA\nskipped: TestB\nNOTHING PASSED: every test failed or was skipped\n" +
+				"azcosmos emulator tests: 0 passed, 1 failed, 1 skipped of 2\n"},
 		{"a known failure that passes", map[string]string{"TestKnown": passed}, 0,
-			"now passes; remove it from the known failures: TestKnown\nazcosmos emulator tests: 1 passed, 0 failed, 0 skipped of 1\n"},
+			"now passes; remove it from the known failures: TestKnown\n" +
+				"azcosmos emulator tests: 1 passed, 0 failed, 0 skipped of 1\n"},
 	}
 
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			var out bytes.Buffer
-			require.Equal(t, tt.code, report(&out, "azcosmos emulator tests", tt.results, map[string]string{"TestKnown": "because"}))
+			require.Equal(t, tt.code,
+				report(&out, "azcosmos emulator tests", tt.results, map[string]string{"TestKnown": "because"}))
 			require.Equal(t, tt.want, out.String())
 		})
 	}
@@ -48,13 +58,17 @@ func TestRedirect_ReplacesOnlyEndpoints(t *testing.T) {
 	write := func(name, text string) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o444))
 	}
-	write("emulator_test.go", `newEmulatorTestsWithEndpoint(t, "https://localhost:8081/") newEmulatorTestsWithEndpoint(t, "https://localhost:8903/") "idp": "https://localhost:8081/"`)
+	write("emulator_test.go",
+		`newEmulatorTestsWithEndpoint(t, "https://localhost:8081/") newEmulatorTestsWithEndpoint(t, `+
+			`"https://localhost:8903/") "idp": "https://localhost:8081/"`)
 	write("emulator_cosmos_global_endpoint_manager_test.go", `"https://localhost:8081/" "https://127.0.0.1:8081/"`)
 	require.NoError(t, redirect(dir, addresses{routing: "r:1", advertised: "a:1", compute: "c:2"}))
 
 	text, err := os.ReadFile(filepath.Join(dir, "emulator_test.go"))
 	require.NoError(t, err)
-	require.Equal(t, `newEmulatorTestsWithEndpoint(t, "https://r:1/") newEmulatorTestsWithEndpoint(t, "https://c:2/") "idp": "https://localhost:8081/"`, string(text))
+	require.Equal(t,
+		`newEmulatorTestsWithEndpoint(t, "https://r:1/") newEmulatorTestsWithEndpoint(t, `+
+			`"https://c:2/") "idp": "https://localhost:8081/"`, string(text))
 	text, err = os.ReadFile(filepath.Join(dir, "emulator_cosmos_global_endpoint_manager_test.go"))
 	require.NoError(t, err)
 	require.Equal(t, `"https://r:1/" "https://a:1/"`, string(text))
@@ -67,7 +81,9 @@ func TestEmulatorTests_FindsTestsByFile(t *testing.T) {
 	_, err := emulatorTests(dir)
 	require.ErrorContains(t, err, "no emulator tests")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "emulator_cosmos_x_test.go"),
-		[]byte("package x\n\nfunc TestB(t *testing.T) {}\n\nfunc helper(t *testing.T) {}\nfunc TestA(t *testing.T) {}\n"), 0o644))
+		[]byte("package x\n\nfunc TestB(t *testing.T) {}\n\nfunc helper(t *testing.T) {}\n"+
+			"func TestA(t *testing.T) {}\n"), 0o644))
+
 	names, err := emulatorTests(dir)
 	require.NoError(t, err)
 	require.Equal(t, []string{"TestA", "TestB"}, names)

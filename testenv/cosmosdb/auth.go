@@ -64,8 +64,8 @@ func (a *Account) checkSignature(q *request, header string, now time.Time) *repl
 		r := errorReply(
 			http.StatusForbidden,
 			0,
-			"the authorization is not valid at the current time: x-ms-date is more than 15 minutes away from "+now.UTC().
-				Format(http.TimeFormat),
+			"the authorization is not valid at the current time: x-ms-date is more than 15 minutes away from "+
+				now.UTC().Format(http.TimeFormat),
 		)
 		return &r
 	}

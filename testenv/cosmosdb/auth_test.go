@@ -20,11 +20,14 @@ func TestAuth_RejectsWrongKey(t *testing.T) {
 	b := newFixture(t, setup{})
 	cred, err := azcosmos.NewKeyCredential(base64.StdEncoding.EncodeToString([]byte("another key")))
 	require.NoError(t, err)
-	client, err := azcosmos.NewClientWithKey("http://wrong-key.test/", cred, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: b.account.Transport()}})
+	client, err := azcosmos.NewClientWithKey("http://wrong-key.test/", cred, &azcosmos.ClientOptions{
+		ClientOptions: azcore.ClientOptions{Transport: b.account.Transport()},
+	})
 	require.NoError(t, err)
 	defer client.Close()
 	container, err := client.NewContainer("shop", "orders")
 	require.NoError(t, err)
+
 	_, err = container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"), []byte(`{"id":"a"}`), nil)
 	requireStatus(t, err, http.StatusUnauthorized, 0)
 	require.Zero(t, b.account.Count("shop", "orders"))
@@ -69,6 +72,7 @@ func TestAuth_SignatureExpiresAfter15Minutes(t *testing.T) {
 		options.PerRetryPolicies = []policy.Policy{late}
 		b := newFixture(t, setup{client: options})
 		require.NoError(t, b.tryCreate(t.Context(), "warm"))
+
 		late.by = 15 * time.Minute
 		require.NoError(t, b.tryCreate(t.Context(), "a"))
 		late.by += 2 * time.Second
@@ -92,7 +96,9 @@ func (anyToken) GetToken(context.Context, policy.TokenRequestOptions) (azcore.Ac
 
 func TestAuth_TokenAllowsOnlyDataPlane(t *testing.T) {
 	b := newFixture(t, setup{options: cosmosdb.Options{AcceptTokens: true}})
-	client, err := azcosmos.NewClient("http://tokens.test/", anyToken{}, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: b.account.Transport()}})
+	client, err := azcosmos.NewClient("http://tokens.test/", anyToken{}, &azcosmos.ClientOptions{
+		ClientOptions: azcore.ClientOptions{Transport: b.account.Transport()},
+	})
 	require.NoError(t, err)
 	defer client.Close()
 

@@ -92,7 +92,8 @@ func (a *Account) executeBatch(q *request, t *transaction) reply {
 	results := make([]result, len(ops))
 	failed := -1
 	for i, op := range ops {
-		if results[i] = t.apply(op); results[i].status >= 400 {
+		results[i] = t.apply(op)
+		if results[i].status >= 400 {
 			failed = i
 			break
 		}

@@ -18,7 +18,9 @@ import (
 var byPK = cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}}
 
 // batch executes a batch, built by fill, in partition "p".
-func (b *fixture) batch(t *testing.T, fill func(*azcosmos.TransactionalBatch)) (azcosmos.TransactionalBatchResponse, error) {
+func (b *fixture) batch(
+	t *testing.T, fill func(*azcosmos.TransactionalBatch),
+) (azcosmos.TransactionalBatchResponse, error) {
 	t.Helper()
 	batch := b.container.NewTransactionalBatch(azcosmos.NewPartitionKeyString("p"))
 	fill(&batch)
@@ -49,11 +51,13 @@ func TestBatch_CommitsPatchWithRecord(t *testing.T) {
 	require.Equal(t, []int{201, 200}, codes(resp))
 	sum := resp.OperationResults[0].RequestCharge + resp.OperationResults[1].RequestCharge
 	require.InDelta(t, sum, resp.RequestCharge, 0.01)
+
 	again, err := pay()
 	require.NoError(t, err)
 	require.Equal(t, []int{409, 424}, codes(again), "the record conflicts before the condition is evaluated")
 	require.Zero(t, again.OperationResults[1].RequestCharge, "the failed operation carries the entire charge")
 	require.InDelta(t, 1.24, again.RequestCharge, 0.001)
+
 	order, _ := b.account.Document("shop", "orders", "order")
 	require.Contains(t, order.Body, `"state":"PAID"`)
 }
@@ -70,7 +74,10 @@ func doc(id string) []byte { return fmt.Appendf(nil, `{"id":%q,"pk":"p"}`, id) }
 
 func TestBatch_RollsBackOnFailure(t *testing.T) {
 	b := newFixture(t, setup{spec: byPK})
-	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("taken"), nil); x.CreateItem(doc("other"), nil) })
+	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) {
+		x.CreateItem(doc("taken"), nil)
+		x.CreateItem(doc("other"), nil)
+	})
 	require.NoError(t, err)
 	taken, _ := b.account.Document("shop", "orders", "taken")
 	stale := azcore.ETag(`"stale"`)
@@ -82,10 +89,26 @@ func TestBatch_RollsBackOnFailure(t *testing.T) {
 		fill func(*azcosmos.TransactionalBatch)
 		want []int
 	}{
-		{"create conflict", func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("taken"), nil) }, []int{424, 424, 409}},
-		{"duplicate create", func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("new1"), nil) }, []int{424, 424, 409}},
-		{"replace of a missing document", func(x *azcosmos.TransactionalBatch) { x.ReplaceItem("none", doc("none"), nil) }, []int{424, 424, 404}},
-		{"read of a missing document", func(x *azcosmos.TransactionalBatch) { x.ReadItem("none", nil) }, []int{424, 424, 404}},
+		{
+			"create conflict",
+			func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("taken"), nil) },
+			[]int{424, 424, 409},
+		},
+		{
+			"duplicate create",
+			func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("new1"), nil) },
+			[]int{424, 424, 409},
+		},
+		{
+			"replace of a missing document",
+			func(x *azcosmos.TransactionalBatch) { x.ReplaceItem("none", doc("none"), nil) },
+			[]int{424, 424, 404},
+		},
+		{
+			"read of a missing document",
+			func(x *azcosmos.TransactionalBatch) { x.ReadItem("none", nil) },
+			[]int{424, 424, 404},
+		},
 		{"a stale ETag", func(x *azcosmos.TransactionalBatch) {
 			x.ReplaceItem("taken", doc("taken"), &azcosmos.TransactionalBatchItemOptions{IfMatchETag: &stale})
 		}, []int{424, 424, 412}},
@@ -93,7 +116,8 @@ func TestBatch_RollsBackOnFailure(t *testing.T) {
 			x.PatchItem("taken", conditional("from c where c.state = 'OPEN'"), nil)
 		}, []int{424, 424, 412}},
 		{"a patch whose condition holds and whose ETag is stale", func(x *azcosmos.TransactionalBatch) {
-			x.PatchItem("taken", conditional("from c where c.id = 'taken'"), &azcosmos.TransactionalBatchItemOptions{IfMatchETag: &stale})
+			x.PatchItem("taken", conditional("from c where c.id = 'taken'"),
+				&azcosmos.TransactionalBatchItemOptions{IfMatchETag: &stale})
 		}, []int{424, 424, 412}},
 		{"condition invalidated within the batch", func(x *azcosmos.TransactionalBatch) {
 			x.PatchItem("taken", conditional("from c where NOT IS_DEFINED(c.state)"), nil)
@@ -103,7 +127,11 @@ func TestBatch_RollsBackOnFailure(t *testing.T) {
 			x.ReplaceItem("taken", doc("taken"), &azcosmos.TransactionalBatchItemOptions{IfMatchETag: &current})
 			x.DeleteItem("taken", &azcosmos.TransactionalBatchItemOptions{IfMatchETag: &current})
 		}, []int{424, 424, 424, 412}},
-		{"a document of another partition", func(x *azcosmos.TransactionalBatch) { x.CreateItem([]byte(`{"id":"x","pk":"q"}`), nil) }, []int{424, 424, 400}},
+		{
+			"a document of another partition",
+			func(x *azcosmos.TransactionalBatch) { x.CreateItem([]byte(`{"id":"x","pk":"q"}`), nil) },
+			[]int{424, 424, 400},
+		},
 		{"invalid patch", func(x *azcosmos.TransactionalBatch) {
 			x.PatchItem("taken", unknown, nil)
 		}, []int{424, 424, 400}},
@@ -193,6 +221,7 @@ func TestBatch_IsolatesConcurrentBatches(t *testing.T) {
 		require.NotNil(t, a)
 		require.NotNil(t, other)
 		require.NotEqual(t, a, other, "exactly one batch wins")
+
 		_, childA := b.account.Document("shop", "orders", root+"-child-A")
 		_, childB := b.account.Document("shop", "orders", root+"-child-B")
 		require.Equal(t, a, childA)

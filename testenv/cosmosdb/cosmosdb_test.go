@@ -40,7 +40,8 @@ type setup struct {
 func newFixture(t *testing.T, s setup) *fixture {
 	t.Helper()
 	b := &fixture{faults: fault.Script(), history: history.New()}
-	s.options.Faults, s.options.History = b.faults, b.history
+	s.options.Faults = b.faults
+	s.options.History = b.history
 	var err error
 	b.account, err = cosmosdb.New(s.options)
 	require.NoError(t, err)

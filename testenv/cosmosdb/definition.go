@@ -28,7 +28,8 @@ type definition struct {
 var definitionDefaults = []struct{ name, text string }{
 	{
 		"indexingPolicy",
-		`{"indexingMode":"consistent","automatic":true,"includedPaths":[{"path":"/*"}],"excludedPaths":[{"path":"/\"_etag\"/?"}]}`,
+		`{"indexingMode":"consistent","automatic":true,"includedPaths":[{"path":"/*"}],` +
+			`"excludedPaths":[{"path":"/\"_etag\"/?"}]}`,
 	},
 	{
 		"conflictResolutionPolicy",

@@ -96,7 +96,8 @@ func (a *Account) serveDocument(q *request, c *container, key partitionKey) (rep
 	case history.UpsertDocument:
 		op.kind = "Upsert"
 	case history.ReplaceDocument:
-		op.kind, op.doc = "Replace", readDocument(q.body)
+		op.kind = "Replace"
+		op.doc = readDocument(q.body)
 	case history.PatchDocument:
 		op.kind = "Patch"
 	case history.DeleteDocument:

@@ -33,7 +33,8 @@ func Example() {
 	orders, _ := client.NewContainer("shop", "orders")
 
 	for range 2 {
-		_, err := orders.CreateItem(context.Background(), azcosmos.NewPartitionKeyString("1042"), []byte(`{"id":"1042"}`), nil)
+		_, err := orders.CreateItem(context.Background(), azcosmos.NewPartitionKeyString("1042"),
+			[]byte(`{"id":"1042"}`), nil)
 		if response, ok := errors.AsType[*azcore.ResponseError](err); ok {
 			fmt.Println("status", response.StatusCode)
 		} else {

@@ -36,7 +36,8 @@ func (a *Account) applyFault(ctx context.Context, q *request, phase fault.Phase,
 		}
 		o.reply = a.unsupportedFault(q, "fault.Lag in this operation or phase")
 	case fault.Drop:
-		o.ending, o.condition = dropped, act.Condition
+		o.ending = dropped
+		o.condition = act.Condition
 		if phase == fault.After && o.condition == ConnectionRefused {
 			o.condition = "" // the request did arrive
 		}
@@ -98,7 +99,8 @@ func (a *Account) injectedReply(q *request, act fault.Action, phase fault.Phase,
 // token.
 func injectedError(act fault.Action, actual reply) reply {
 	r := errorReply(act.Status, act.Substatus, "refused by the fault plan")
-	r.session, r.charge = actual.session, 0
+	r.session = actual.session
+	r.charge = 0
 	if act.Body != "" {
 		r.body = []byte(act.Body)
 		if strings.HasPrefix(act.Body, "<") {
@@ -121,7 +123,8 @@ func garbled(act fault.Action, phase fault.Phase, actual reply) reply {
 	if r.status == 0 || r.status == http.StatusBadRequest && phase == fault.Before {
 		r = htmlBadRequest()
 	} else {
-		r.body, r.mediaType = []byte(`{"id":"`), "application/json"
+		r.body = []byte(`{"id":"`)
+		r.mediaType = "application/json"
 	}
 
 	if act.Body != "" {

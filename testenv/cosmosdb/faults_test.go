@@ -31,6 +31,7 @@ func TestFault_LostResponseKeepsWrite(t *testing.T) {
 		b.faults.Add(fault.On(history.CreateDocument).After(fault.DropReply()))
 		err := b.tryCreate(t.Context(), "a")
 		require.ErrorIs(t, err, io.EOF)
+
 		_, responded := responseError(err)
 		require.False(t, responded)
 		require.Equal(t, 1, b.account.Count("shop", "orders"))
@@ -58,7 +59,10 @@ func TestFault_LostRequestWritesNothing(t *testing.T) {
 func TestFault_StreamResetRetryConflicts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t, setup{})
-		b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{Kind: fault.Drop, Condition: cosmosdb.StreamReset}))
+		b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{
+			Kind:      fault.Drop,
+			Condition: cosmosdb.StreamReset,
+		}))
 		// The SDK retries the create internally and reports a conflict with its own document.
 		requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusConflict, 0)
 		require.Equal(t, 1, b.account.Count("shop", "orders"))
@@ -71,6 +75,7 @@ func TestFault_RefusedConnectionIsRetried(t *testing.T) {
 		refused := fault.Action{Kind: fault.Drop, Condition: cosmosdb.ConnectionRefused}
 		b.faults.Add(fault.On(history.CreateDocument).Before(refused))
 		require.NoError(t, b.tryCreate(t.Context(), "a"))
+
 		b.faults.Add(fault.On("*").Always().Before(refused))
 		require.ErrorIs(t, b.tryCreate(t.Context(), "b"), syscall.ECONNREFUSED)
 		require.Equal(t, 1, b.account.Count("shop", "orders"))
@@ -109,6 +114,7 @@ func TestFault_ReplySetsStatus(t *testing.T) {
 			b.faults.Add(fault.On(history.CreateDocument).Always().Before(fault.Reply(tt.status, tt.substatus)))
 			requireStatus(t, b.tryCreate(t.Context(), "a"), tt.status, tt.substatus)
 			require.Zero(t, b.account.Count("shop", "orders"))
+
 			b.faults.Clear()
 			b.faults.Add(fault.On(history.CreateDocument).Always().After(fault.Reply(tt.status, tt.substatus)))
 			requireStatus(t, b.tryCreate(t.Context(), "a"), tt.status, tt.substatus)
@@ -141,6 +147,7 @@ func TestFault_CancelledWriteStillApplies(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		require.ErrorIs(t, b.tryCreate(ctx, "late"), context.DeadlineExceeded)
+
 		_, stored := b.account.Document("shop", "orders", "late")
 		require.False(t, stored)
 		time.Sleep(time.Minute)
@@ -200,7 +207,11 @@ func TestFault_Garble(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, `{"id":"`, string(resp.Value))
 
-	b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{Kind: fault.Garble, Status: 503, Body: "<html>gateway</html>"}))
+	b.faults.Add(fault.On(history.CreateDocument).After(fault.Action{
+		Kind:   fault.Garble,
+		Status: 503,
+		Body:   "<html>gateway</html>",
+	}))
 	re, ok = responseError(b.tryCreate(t.Context(), "b"))
 	require.True(t, ok)
 	require.Equal(t, 503, re.StatusCode)
@@ -211,8 +222,15 @@ func TestFault_OverridesBatchResults(t *testing.T) {
 	b := newFixture(t, setup{spec: byPK, client: noRetries()})
 	respondWith := func(status int, body string) (azcosmos.TransactionalBatchResponse, error) {
 		b.faults.Clear()
-		b.faults.Add(fault.On(history.ExecuteBatch).Key("guard").Before(fault.Action{Kind: fault.Refuse, Status: status, Body: body}))
-		return b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("guard"), nil); x.CreateItem(doc("line"), nil) })
+		b.faults.Add(fault.On(history.ExecuteBatch).Key("guard").Before(fault.Action{
+			Kind:   fault.Refuse,
+			Status: status,
+			Body:   body,
+		}))
+		return b.batch(t, func(x *azcosmos.TransactionalBatch) {
+			x.CreateItem(doc("guard"), nil)
+			x.CreateItem(doc("line"), nil)
+		})
 	}
 
 	resp, err := respondWith(207, `[{"statusCode":409},{"statusCode":201}]`)
@@ -236,6 +254,7 @@ func TestFault_RejectsUnsupportedKinds(t *testing.T) {
 	requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusNotImplemented, 0)
 	b.faults.Add(fault.On(history.CreateDocument).Before(fault.Action{Kind: fault.Lag}))
 	requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusNotImplemented, 0)
+
 	b.faults.Add(fault.On(history.CreateDocument).Before(fault.Reject("amqp:internal-error")))
 	requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusNotImplemented, 0)
 	require.Len(t, b.account.Refusals(), 3)
@@ -245,8 +264,12 @@ func TestFault_RejectsUnsupportedKinds(t *testing.T) {
 func TestFault_CallRunsInItsPhase(t *testing.T) {
 	b := newFixture(t, setup{})
 	var before, after int
-	b.faults.Add(fault.On(history.CreateDocument).Before(fault.Call(func() { before = b.account.Count("shop", "orders") })))
-	b.faults.Add(fault.On(history.CreateDocument).After(fault.Call(func() { after = b.account.Count("shop", "orders") })))
+	b.faults.Add(fault.On(history.CreateDocument).Before(fault.Call(func() {
+		before = b.account.Count("shop", "orders")
+	})))
+	b.faults.Add(fault.On(history.CreateDocument).After(fault.Call(func() {
+		after = b.account.Count("shop", "orders")
+	})))
 	require.NoError(t, b.tryCreate(t.Context(), "a"))
 	require.Equal(t, []int{0, 1}, []int{before, after})
 }
@@ -256,9 +279,12 @@ func TestFault_SDKCachesAccountReadFailure(t *testing.T) {
 		b := newFixture(t, setup{})
 		b.faults.Add(fault.On(history.ReadAccount).Always().Before(fault.Reply(503, 0)))
 		require.Error(t, b.tryCreate(t.Context(), "a"))
+
 		b.faults.Clear()
 		require.Error(t, b.tryCreate(t.Context(), "a"), "the client keeps the failure for five minutes")
-		b.connect(t, endpoint(t), azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: b.account.Transport()}})
+		b.connect(t, endpoint(t), azcosmos.ClientOptions{
+			ClientOptions: azcore.ClientOptions{Transport: b.account.Transport()},
+		})
 		require.NoError(t, b.tryCreate(t.Context(), "a"))
 	})
 }

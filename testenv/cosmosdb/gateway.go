@@ -54,6 +54,7 @@ func htmlBadRequest() reply {
 		charge:    0,
 		message:   "invalid URL",
 		body: []byte("<!DOCTYPE HTML>\r\n<HTML><HEAD><TITLE>Bad Request</TITLE></HEAD>\r\n" +
-			"<BODY><h2>Bad Request - Invalid URL</h2><hr><p>HTTP Error 400. The request URL is invalid.</p></BODY></HTML>\r\n"),
+			"<BODY><h2>Bad Request - Invalid URL</h2><hr><p>HTTP Error 400. The request URL is invalid.</p>" +
+			"</BODY></HTML>\r\n"),
 	}
 }

@@ -20,7 +20,8 @@ func TestWrite_RejectsStaleETag(t *testing.T) {
 	pk := azcosmos.NewPartitionKeyString("a")
 	first, err := b.read(t.Context(), "a", nil)
 	require.NoError(t, err)
-	second, err := b.container.ReplaceItem(t.Context(), pk, "a", []byte(`{"id":"a","n":2}`), &azcosmos.ItemOptions{IfMatchEtag: &first.ETag})
+	second, err := b.container.ReplaceItem(t.Context(), pk, "a", []byte(`{"id":"a","n":2}`),
+		&azcosmos.ItemOptions{IfMatchEtag: &first.ETag})
 	require.NoError(t, err)
 	require.NotEqual(t, first.ETag, second.ETag)
 
@@ -46,6 +47,7 @@ func TestWrite_RejectsStaleETag(t *testing.T) {
 		},
 	} {
 		requireStatus(t, attempt(), http.StatusPreconditionFailed, 0)
+
 		now, err := b.read(t.Context(), "a", nil)
 		require.NoError(t, err, name)
 		require.Equal(t, second.ETag, now.ETag, name)
@@ -73,7 +75,13 @@ func TestCreate_RejectsInvalidDocuments(t *testing.T) {
 		{"an id that is a number", "a", `{"id":1}`, 400, 0},
 		{"an id of 1024 bytes", strings.Repeat("a", 1024), `{"id":"` + strings.Repeat("a", 1024) + `"}`, 400, 0},
 		{"mismatched partition key", "b", `{"id":"a"}`, 400, 1001},
-		{"a partition key above 2048 bytes", strings.Repeat("a", 2049), `{"id":"` + strings.Repeat("a", 2049) + `"}`, 400, 0},
+		{
+			"a partition key above 2048 bytes",
+			strings.Repeat("a", 2049),
+			`{"id":"` + strings.Repeat("a", 2049) + `"}`,
+			400,
+			0,
+		},
 		{"129 levels", "a", nested(128), 400, 0},
 		{"more than 2 MB", "a", `{"id":"a","x":"` + strings.Repeat("x", 2<<20) + `"}`, 413, 0},
 		{"far more than 2 MB", "a", `{"id":"a","x":"` + strings.Repeat("x", 9<<20) + `"}`, 413, 0},
@@ -88,7 +96,8 @@ func TestCreate_RejectsInvalidDocuments(t *testing.T) {
 	b := newFixture(t, setup{})
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(tt.key), []byte(tt.document), nil)
+			_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(tt.key),
+				[]byte(tt.document), nil)
 			requireStatus(t, err, tt.status, tt.substatus)
 			require.Zero(t, b.account.Count("shop", "orders"))
 		})
@@ -97,7 +106,8 @@ func TestCreate_RejectsInvalidDocuments(t *testing.T) {
 	b.create(t, "a", nested(127))
 	b.create(t, strings.Repeat("b", 1023), `{"id":"`+strings.Repeat("b", 1023)+`"}`)
 	b.create(t, "c", `{"id":"c","x":"`+strings.Repeat("x", 2<<20-20)+`"}`)
-	_, err := b.container.ReplaceItem(t.Context(), azcosmos.NewPartitionKeyString("a"), "a", []byte(`{"id":"other"}`), nil)
+	_, err := b.container.ReplaceItem(t.Context(), azcosmos.NewPartitionKeyString("a"), "a",
+		[]byte(`{"id":"other"}`), nil)
 	requireStatus(t, err, http.StatusBadRequest, 1001)
 }
 
@@ -105,10 +115,13 @@ func TestCreate_RejectsInvalidPartitionKey(t *testing.T) {
 	b := newFixture(t, setup{})
 	_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKey(), []byte(`{"id":"a"}`), nil)
 	requireStatus(t, err, http.StatusBadRequest, 0)
-	_, err = b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a").AppendString("b"), []byte(`{"id":"a"}`), nil)
+	_, err = b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a").AppendString("b"),
+		[]byte(`{"id":"a"}`), nil)
 	requireStatus(t, err, http.StatusBadRequest, 1001)
+
 	for _, unencodable := range []string{"\U0001f600", "a\x01b", "a\x7f"} {
-		_, err = b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(unencodable), fmt.Appendf(nil, `{"id":%q}`, "x"), nil)
+		_, err = b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(unencodable),
+			fmt.Appendf(nil, `{"id":%q}`, "x"), nil)
 		requireStatus(t, err, http.StatusBadRequest, 0)
 	}
 }
@@ -119,6 +132,7 @@ func TestNotFound_DistinguishesMissingContainer(t *testing.T) {
 	require.NoError(t, err)
 	_, err = missing.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"), []byte(`{"id":"a"}`), nil)
 	requireStatus(t, err, http.StatusNotFound, 1003)
+
 	_, err = missing.ReadItem(t.Context(), azcosmos.NewPartitionKeyString("a"), "a", nil)
 	requireStatus(t, err, http.StatusNotFound, 1003)
 	_, err = missing.Read(t.Context(), nil)
@@ -130,11 +144,26 @@ func TestGateway_UnaddressableIDs(t *testing.T) {
 		id     string
 		status int // of a point read after the create
 	}{
-		{"plain", 200}, {"in the middle", 200}, {" leading", 200}, {"a?b", 200}, {",=.:~+-@()^${}[]!_&'\"<>|", 200}, {"鱀", 200},
+		{"plain", 200},
+		{"in the middle", 200},
+		{" leading", 200},
+		{"a?b", 200},
+		{",=.:~+-@()^${}[]!_&'\"<>|", 200},
+		{"鱀", 200},
 		{strings.Repeat("a", 255), 200},
-		{"a/b", 401}, {`a\b`, 401}, {"a#b", 401}, {"trailing ", 401}, {"a%20b", 401}, {"%e9", 401},
-		{"a\tb", 400}, {"a\r\n", 400}, {strings.Repeat("a", 261), 400}, {strings.Repeat("鱀", 100), 400},
-		{"100%", 200}, {".", 401}, {"..", 401},
+		{"a/b", 401},
+		{`a\b`, 401},
+		{"a#b", 401},
+		{"trailing ", 401},
+		{"a%20b", 401},
+		{"%e9", 401},
+		{"a\tb", 400},
+		{"a\r\n", 400},
+		{strings.Repeat("a", 261), 400},
+		{strings.Repeat("鱀", 100), 400},
+		{"100%", 200},
+		{".", 401},
+		{"..", 401},
 	}
 
 	b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}}})
@@ -145,6 +174,7 @@ func TestGateway_UnaddressableIDs(t *testing.T) {
 			require.NoError(t, err)
 			_, stored := b.account.Document("shop", "orders", tt.id)
 			require.True(t, stored)
+
 			resp, err := b.container.ReadItem(t.Context(), pk, tt.id, nil)
 			if tt.status == http.StatusOK {
 				require.NoError(t, err)
@@ -175,7 +205,9 @@ func TestGateway_LongIDReturnsHTML(t *testing.T) {
 }
 
 func TestUniqueKeys_ApplyPerPartition(t *testing.T) {
-	b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}, UniqueKeys: [][]string{{"/email", "/kind"}}}})
+	b := newFixture(t, setup{
+		spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}, UniqueKeys: [][]string{{"/email", "/kind"}}},
+	})
 	put := func(pk, document string) error {
 		_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(pk), []byte(document), nil)
 		return err
@@ -190,7 +222,8 @@ func TestUniqueKeys_ApplyPerPartition(t *testing.T) {
 	pk := azcosmos.NewPartitionKeyString("p")
 	_, err := b.container.ReplaceItem(t.Context(), pk, "2", []byte(`{"id":"2","pk":"p","email":"x","kind":1}`), nil)
 	requireStatus(t, err, http.StatusConflict, 0)
-	_, err = b.container.ReplaceItem(t.Context(), pk, "1", []byte(`{"id":"1","pk":"p","email":"x","kind":1,"more":true}`), nil)
+	_, err = b.container.ReplaceItem(t.Context(), pk, "1",
+		[]byte(`{"id":"1","pk":"p","email":"x","kind":1,"more":true}`), nil)
 	require.NoError(t, err)
 
 	// The unique key conflict was with another ID, so this ID does not exist.
@@ -205,7 +238,8 @@ func TestCreate_OneConcurrentWriterWins(t *testing.T) {
 	statuses := map[int]int{}
 	for i := range 50 {
 		wg.Go(func() {
-			_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"), fmt.Appendf(nil, `{"id":"a","n":%d}`, i), nil)
+			_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"),
+				fmt.Appendf(nil, `{"id":"a","n":%d}`, i), nil)
 			status := http.StatusCreated
 			if re, ok := responseError(err); ok {
 				status = re.StatusCode
@@ -255,7 +289,10 @@ func TestPatch_IsAtomic(t *testing.T) {
 		"the id":                             func(p *azcosmos.PatchOperations) { p.AppendSet("/id", "b") },
 		"a system property":                  func(p *azcosmos.PatchOperations) { p.AppendSet("/_ts", 1) },
 		"a null value, which azcosmos drops": func(p *azcosmos.PatchOperations) { p.AppendSet("/n", nil) },
-		"malformed condition":                func(p *azcosmos.PatchOperations) { p.AppendSet("/n", 1); p.SetCondition("where") },
+		"malformed condition": func(p *azcosmos.PatchOperations) {
+			p.AppendSet("/n", 1)
+			p.SetCondition("where")
+		},
 		"eleven operations": func(p *azcosmos.PatchOperations) {
 			for range 11 {
 				p.AppendIncrement("/n", 1)
@@ -274,6 +311,7 @@ func TestPatch_IsAtomic(t *testing.T) {
 			fill(&p)
 			_, err := b.container.PatchItem(t.Context(), pk, "a", p, nil)
 			requireStatus(t, err, http.StatusBadRequest, 0)
+
 			after, _ := b.account.Document("shop", "orders", "a")
 			require.Equal(t, before, after)
 		})
@@ -286,8 +324,10 @@ func TestUpsert_CreatesOrReplaces(t *testing.T) {
 	resp, err := b.container.UpsertItem(t.Context(), pk, []byte(`{"id":"a","n":1}`), nil)
 	require.NoError(t, err)
 	require.Equal(t, http.StatusCreated, resp.RawResponse.StatusCode)
+
 	first, _ := b.account.Document("shop", "orders", "a")
-	resp, err = b.container.UpsertItem(t.Context(), pk, []byte(`{"id":"a","n":2}`), &azcosmos.ItemOptions{EnableContentResponseOnWrite: true})
+	resp, err = b.container.UpsertItem(t.Context(), pk, []byte(`{"id":"a","n":2}`),
+		&azcosmos.ItemOptions{EnableContentResponseOnWrite: true})
 	require.NoError(t, err)
 	require.Equal(t, http.StatusOK, resp.RawResponse.StatusCode)
 	require.Contains(t, string(resp.Value), `"n":2`)
@@ -308,7 +348,9 @@ func TestCreate_OverwritesSystemProperties(t *testing.T) {
 func TestConsistency_CanOnlyBeRelaxed(t *testing.T) {
 	b := newFixture(t, setup{})
 	b.create(t, "a", `{"id":"a"}`)
-	_, err := b.read(t.Context(), "a", &azcosmos.ItemOptions{ConsistencyLevel: azcosmos.ConsistencyLevelEventual.ToPtr()})
+	_, err := b.read(t.Context(), "a", &azcosmos.ItemOptions{
+		ConsistencyLevel: azcosmos.ConsistencyLevelEventual.ToPtr(),
+	})
 	require.NoError(t, err)
 	_, err = b.read(t.Context(), "a", &azcosmos.ItemOptions{ConsistencyLevel: azcosmos.ConsistencyLevelStrong.ToPtr()})
 	requireStatus(t, err, http.StatusBadRequest, 0)

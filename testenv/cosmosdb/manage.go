@@ -231,7 +231,8 @@ func (a *Account) replaceContainer(q *request, c *container) reply {
 
 	fillDefinition(props)
 	a.stamp(props, c.rid, "dbs/"+c.database.rid+"/colls/"+c.rid+"/")
-	c.props, c.def = props, def
+	c.props = props
+	c.def = def
 	return resourceReply(http.StatusOK, c.props)
 }
 

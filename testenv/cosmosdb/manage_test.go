@@ -29,7 +29,10 @@ func TestAccount_ReportsMultiWrite(t *testing.T) {
 		seen := &seenHeaders{}
 		options := noRetries()
 		options.PerRetryPolicies = []policy.Policy{seen}
-		b := newFixture(t, setup{client: options, options: cosmosdb.Options{Regions: []string{"West Europe", "North Europe"}}})
+		b := newFixture(t, setup{
+			client:  options,
+			options: cosmosdb.Options{Regions: []string{"West Europe", "North Europe"}},
+		})
 		b.account.SetMultiWrite(multi)
 		b.create(t, "a", `{"id":"a"}`)
 		require.Equal(t, multi, seen.last.Get("x-ms-cosmos-allow-tentative-writes") == "true")
@@ -81,7 +84,9 @@ func TestContainer_RoundTripsProperties(t *testing.T) {
 		ID:                     "more",
 		PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/pk"}, Version: 2},
 		DefaultTimeToLive:      &ttl,
-		UniqueKeyPolicy:        &azcosmos.UniqueKeyPolicy{UniqueKeys: []azcosmos.UniqueKey{{Paths: []string{"/email"}}}},
+		UniqueKeyPolicy: &azcosmos.UniqueKeyPolicy{
+			UniqueKeys: []azcosmos.UniqueKey{{Paths: []string{"/email"}}},
+		},
 	}, nil)
 
 	require.NoError(t, err)
@@ -94,7 +99,10 @@ func TestContainer_RoundTripsProperties(t *testing.T) {
 	require.Equal(t, ttl, *read.ContainerProperties.DefaultTimeToLive)
 	require.Equal(t, "/email", read.ContainerProperties.UniqueKeyPolicy.UniqueKeys[0].Paths[0])
 
-	_, err = db.CreateContainer(t.Context(), azcosmos.ContainerProperties{ID: "more", PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/pk"}}}, nil)
+	_, err = db.CreateContainer(t.Context(), azcosmos.ContainerProperties{
+		ID:                     "more",
+		PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/pk"}},
+	}, nil)
 	requireStatus(t, err, http.StatusConflict, 0)
 
 	changed := read.ContainerProperties
@@ -114,13 +122,27 @@ func TestContainer_RejectsInvalidDefinitions(t *testing.T) {
 	ttl, zero := int32(10), int32(0)
 	key := azcosmos.PartitionKeyDefinition{Paths: []string{"/pk"}}
 	for name, p := range map[string]azcosmos.ContainerProperties{
-		"no partition key":        {ID: "x"},
-		"a path without slash":    {ID: "x", PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"pk"}}},
-		"four levels":             {ID: "x", PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/a", "/b", "/c", "/d"}}},
-		"a third key version":     {ID: "x", PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/a"}, Version: 3}},
-		"a time to live of zero":  {ID: "x", PartitionKeyDefinition: key, DefaultTimeToLive: &zero},
-		"expiry without an index": {ID: "x", PartitionKeyDefinition: key, DefaultTimeToLive: &ttl, IndexingPolicy: &azcosmos.IndexingPolicy{IndexingMode: azcosmos.IndexingModeNone}},
-		"no id":                   {PartitionKeyDefinition: key},
+		"no partition key": {ID: "x"},
+		"a path without slash": {
+			ID:                     "x",
+			PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"pk"}},
+		},
+		"four levels": {
+			ID:                     "x",
+			PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/a", "/b", "/c", "/d"}},
+		},
+		"a third key version": {
+			ID:                     "x",
+			PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/a"}, Version: 3},
+		},
+		"a time to live of zero": {ID: "x", PartitionKeyDefinition: key, DefaultTimeToLive: &zero},
+		"expiry without an index": {
+			ID:                     "x",
+			PartitionKeyDefinition: key,
+			DefaultTimeToLive:      &ttl,
+			IndexingPolicy:         &azcosmos.IndexingPolicy{IndexingMode: azcosmos.IndexingModeNone},
+		},
+		"no id": {PartitionKeyDefinition: key},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := db.CreateContainer(t.Context(), p, nil)
@@ -132,14 +154,18 @@ func TestContainer_RejectsInvalidDefinitions(t *testing.T) {
 	requireStatus(t, err, http.StatusConflict, 0)
 	nowhere, err := b.client.NewDatabase("nowhere")
 	require.NoError(t, err)
-	_, err = nowhere.CreateContainer(t.Context(), azcosmos.ContainerProperties{ID: "x", PartitionKeyDefinition: key}, nil)
+	_, err = nowhere.CreateContainer(t.Context(), azcosmos.ContainerProperties{
+		ID:                     "x",
+		PartitionKeyDefinition: key,
+	}, nil)
 	requireStatus(t, err, http.StatusNotFound, 0)
 }
 
 func TestCharge_IsLowerWithoutIndexing(t *testing.T) {
 	charge := func(s cosmosdb.ContainerSpec) float32 {
 		b := newFixture(t, setup{spec: s})
-		resp, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"), []byte(`{"id":"a","b":1,"c":[1,2,3],"d":{"e":"f"}}`), nil)
+		resp, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString("a"),
+			[]byte(`{"id":"a","b":1,"c":[1,2,3],"d":{"e":"f"}}`), nil)
 		require.NoError(t, err)
 		return resp.RequestCharge
 	}
@@ -152,9 +178,14 @@ func TestAccount_SeedAndInspect(t *testing.T) {
 	require.NoError(t, b.account.CreateDatabase("other"))
 	require.ErrorContains(t, b.account.CreateDatabase("other"), "already exists")
 	require.ErrorContains(t, b.account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "orders"}), "already exists")
-	require.ErrorContains(t, b.account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "bad", PartitionKey: []string{"x"}}), "slash")
-	require.ErrorContains(t, b.account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "bad", Members: map[string]string{"x": "{"}}), "x")
-	require.NoError(t, b.account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "extra", Members: map[string]string{"defaultTtl": "5"}}))
+	require.ErrorContains(t,
+		b.account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "bad", PartitionKey: []string{"x"}}), "slash")
+	require.ErrorContains(t,
+		b.account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "bad", Members: map[string]string{"x": "{"}}), "x")
+	require.NoError(t, b.account.CreateContainer("shop", cosmosdb.ContainerSpec{
+		ID:      "extra",
+		Members: map[string]string{"defaultTtl": "5"},
+	}))
 
 	require.NoError(t, b.account.Seed("shop", "orders", `{"id":"a","n":1}`))
 	require.NoError(t, b.account.Seed("shop", "orders", `{"id":"a","n":2}`))
@@ -164,6 +195,7 @@ func TestAccount_SeedAndInspect(t *testing.T) {
 	require.Len(t, seeded, 2)
 	require.Equal(t, []string{history.CreateDocument, history.UpsertDocument}, []string{seeded[0].Op, seeded[1].Op})
 	require.Contains(t, string(seeded[1].Writes[0].Body), `"n":2`)
+
 	d, ok := b.account.Document("shop", "orders", "a")
 	require.True(t, ok)
 	require.Contains(t, d.Body, `"n":2`)
@@ -177,12 +209,14 @@ func TestAccount_SeedAndInspect(t *testing.T) {
 func TestDatabase_Lifecycle(t *testing.T) {
 	b := newFixture(t, setup{})
 	tp := azcosmos.NewManualThroughputProperties(500)
-	_, err := b.client.CreateDatabase(t.Context(), azcosmos.DatabaseProperties{ID: "temp"}, &azcosmos.CreateDatabaseOptions{ThroughputProperties: &tp})
+	_, err := b.client.CreateDatabase(t.Context(), azcosmos.DatabaseProperties{ID: "temp"},
+		&azcosmos.CreateDatabaseOptions{ThroughputProperties: &tp})
 	require.NoError(t, err)
 	temp, err := b.client.NewDatabase("temp")
 	require.NoError(t, err)
 	read, err := temp.ReadThroughput(t.Context(), nil)
 	require.NoError(t, err)
+
 	got, _ := read.ThroughputProperties.ManualThroughput()
 	require.EqualValues(t, 500, got)
 	_, err = temp.ReplaceThroughput(t.Context(), azcosmos.NewAutoscaleThroughputProperties(4000), nil)
@@ -211,7 +245,8 @@ func TestDatabase_Lifecycle(t *testing.T) {
 	requireStatus(t, err, http.StatusNotFound, 0)
 
 	low := azcosmos.NewManualThroughputProperties(10)
-	_, err = b.client.CreateDatabase(t.Context(), azcosmos.DatabaseProperties{ID: "low"}, &azcosmos.CreateDatabaseOptions{ThroughputProperties: &low})
+	_, err = b.client.CreateDatabase(t.Context(), azcosmos.DatabaseProperties{ID: "low"},
+		&azcosmos.CreateDatabaseOptions{ThroughputProperties: &low})
 	requireStatus(t, err, http.StatusBadRequest, 0)
 }
 
@@ -225,6 +260,7 @@ func TestContainer_RecreatedIsEmpty(t *testing.T) {
 	_, err = b.read(t.Context(), "a", nil)
 	requireStatus(t, err, http.StatusNotFound, 1003)
 	require.NoError(t, b.account.CreateContainer("shop", cosmosdb.ContainerSpec{ID: "orders"}))
+
 	_, err = b.read(t.Context(), "a", nil)
 	requireStatus(t, err, http.StatusNotFound, 0)
 	after, err := b.container.Read(t.Context(), nil)
@@ -235,9 +271,17 @@ func TestContainer_RecreatedIsEmpty(t *testing.T) {
 func TestPartitionKey_Version1HashesPrefix(t *testing.T) {
 	long := strings.Repeat("k", 101)
 	for version, want := range map[int]int{1: http.StatusConflict, 2: 0} {
-		b := newFixture(t, setup{spec: cosmosdb.ContainerSpec{PartitionKey: []string{"/pk"}, KeyVersion: version, UniqueKeys: [][]string{{"/email"}}}})
+		b := newFixture(t, setup{
+			spec: cosmosdb.ContainerSpec{
+				PartitionKey: []string{"/pk"},
+				KeyVersion:   version,
+				UniqueKeys:   [][]string{{"/email"}},
+			},
+		})
 		require.NoError(t, b.account.Seed("shop", "orders", `{"id":"1","pk":"`+long+`A","email":"x"}`))
-		_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(long+"B"), []byte(`{"id":"1","pk":"`+long+`B","email":"x"}`), nil)
+
+		_, err := b.container.CreateItem(t.Context(), azcosmos.NewPartitionKeyString(long+"B"),
+			[]byte(`{"id":"1","pk":"`+long+`B","email":"x"}`), nil)
 		if want == 0 {
 			require.NoError(t, err)
 		} else {

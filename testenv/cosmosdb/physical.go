@@ -95,20 +95,24 @@ func (c *container) routeQuery(q *request, key partitionKey, single bool) (query
 		if !ok {
 			return route, new(errorReply(http.StatusBadRequest, 0, "the continuation token has an unknown key range"))
 		}
-		route.partition, route.position = i, position
+		route.partition = i
+		route.position = position
 	}
 
 	switch i, addressed := p.index(q.header.Get(headerRangeID)); {
 	case addressed:
-		route.partition, route.keys = i, p.bounds(i)
+		route.partition = i
+		route.keys = p.bounds(i)
 	case len(key) == len(c.def.keyPaths):
 		route.partition = sort.Search(p.splits, func(i int) bool { return c.def.effectiveKey(key) < p.bounds(i).max })
 	case !single:
-		route.keys, route.more = p.bounds(route.partition), route.partition < p.splits
+		route.keys = p.bounds(route.partition)
+		route.more = route.partition < p.splits
 	}
 
 	if slices.Contains(p.throttled, route.partition) {
-		r := errorReply(http.StatusTooManyRequests, substatusThrottled, "the request rate of this partition is too large")
+		r := errorReply(http.StatusTooManyRequests, substatusThrottled,
+			"the request rate of this partition is too large")
 		return route, new(r.with("x-ms-retry-after-ms", "100"))
 	}
 

@@ -263,15 +263,20 @@ func withMetrics(q *request, r reply, retrieved, returned int) reply {
 		r = r.with(
 			"x-ms-documentdb-query-metrics",
 			fmt.Sprintf("totalExecutionTimeInMs=0.10;queryCompileTimeInMs=0.01;"+
-				"queryLogicalPlanBuildTimeInMs=0.01;queryPhysicalPlanBuildTimeInMs=0.01;queryOptimizationTimeInMs=0.01;VMExecutionTimeInMs=0.05;"+
-				"indexLookupTimeInMs=0.01;instructionCount=%d;documentLoadTimeInMs=0.01;systemFunctionExecuteTimeInMs=0.00;"+
-				"userFunctionExecuteTimeInMs=0.00;retrievedDocumentCount=%d;retrievedDocumentSize=%d;outputDocumentCount=%d;"+
-				"outputDocumentSize=%d;writeOutputTimeInMs=0.01;indexUtilizationRatio=1.00", 10*retrieved, retrieved, len(r.body), returned, len(r.body)),
+				"queryLogicalPlanBuildTimeInMs=0.01;queryPhysicalPlanBuildTimeInMs=0.01;"+
+				"queryOptimizationTimeInMs=0.01;VMExecutionTimeInMs=0.05;"+
+				"indexLookupTimeInMs=0.01;instructionCount=%d;documentLoadTimeInMs=0.01;"+
+				"systemFunctionExecuteTimeInMs=0.00;"+
+				"userFunctionExecuteTimeInMs=0.00;retrievedDocumentCount=%d;retrievedDocumentSize=%d;"+
+				"outputDocumentCount=%d;"+
+				"outputDocumentSize=%d;writeOutputTimeInMs=0.01;indexUtilizationRatio=1.00",
+				10*retrieved, retrieved, len(r.body), returned, len(r.body)),
 		)
 	}
 	if q.flag("x-ms-cosmos-populateindexmetrics") {
 		r = r.with("x-ms-cosmos-index-utilization", base64.StdEncoding.EncodeToString([]byte(
-			`{"UtilizedSingleIndexes":[],"PotentialSingleIndexes":[],"UtilizedCompositeIndexes":[],"PotentialCompositeIndexes":[]}`,
+			`{"UtilizedSingleIndexes":[],"PotentialSingleIndexes":[],"UtilizedCompositeIndexes":[],`+
+				`"PotentialCompositeIndexes":[]}`,
 		)))
 	}
 	return r

@@ -21,6 +21,7 @@ func (b *fixture) query(t *testing.T, text string, pk azcosmos.PartitionKey, opt
 		page, err := p.NextPage(t.Context())
 		require.NoError(t, err)
 		require.Positive(t, page.RequestCharge)
+
 		for _, item := range page.Items {
 			list = append(list, string(item))
 		}
@@ -38,7 +39,8 @@ func newQueryFixture(t *testing.T) *fixture {
 	b := newFixture(t, setup{spec: byPK})
 	for i := range 9 {
 		for _, pk := range []string{"p", "q"} {
-			require.NoError(t, b.account.Seed("shop", "orders", fmt.Sprintf(`{"id":"%s%d","pk":%q,"n":%d}`, pk, i, pk, 9-i)))
+			require.NoError(t,
+				b.account.Seed("shop", "orders", fmt.Sprintf(`{"id":"%s%d","pk":%q,"n":%d}`, pk, i, pk, 9-i)))
 		}
 	}
 	return b
@@ -61,8 +63,15 @@ func TestQuery_CrossPartition(t *testing.T) {
 	all := azcosmos.NewPartitionKey()
 	require.Len(t, b.query(t, "SELECT * FROM c", all, &azcosmos.QueryOptions{PageSizeHint: 6}), 18)
 	require.Len(t, b.query(t, "SELECT * FROM c WHERE c.pk = 'q' ORDER BY c.n", all, nil), 9)
-	for _, text := range []string{"SELECT * FROM c ORDER BY c.n", "SELECT VALUE COUNT(1) FROM c", "SELECT TOP 1 * FROM c", "SELECT * FROM c OFFSET 1 LIMIT 1"} {
-		require.ErrorContains(t, b.queryError(t, text, all), "cross partition query can not be directly served by the gateway")
+
+	for _, text := range []string{
+		"SELECT * FROM c ORDER BY c.n",
+		"SELECT VALUE COUNT(1) FROM c",
+		"SELECT TOP 1 * FROM c",
+		"SELECT * FROM c OFFSET 1 LIMIT 1",
+	} {
+		require.ErrorContains(t, b.queryError(t, text, all),
+			"cross partition query can not be directly served by the gateway")
 	}
 }
 
@@ -73,8 +82,10 @@ func TestQuery_RejectsInvalidRequests(t *testing.T) {
 	requireStatus(t, b.queryError(t, "SELECT * FROM c JOIN d IN c.lines", p), http.StatusNotImplemented, 0)
 	require.Len(t, b.account.Refusals(), 1)
 	requireStatus(t, b.queryError(t, "SELECT * FROM c", p.AppendString("too many")), http.StatusBadRequest, 1001)
+
 	token := "bm9uc2Vuc2U="
-	_, err := b.container.NewQueryItemsPager("SELECT * FROM c", p, &azcosmos.QueryOptions{ContinuationToken: &token}).NextPage(t.Context())
+	_, err := b.container.NewQueryItemsPager("SELECT * FROM c", p,
+		&azcosmos.QueryOptions{ContinuationToken: &token}).NextPage(t.Context())
 	requireStatus(t, err, http.StatusBadRequest, 0)
 }
 
@@ -86,6 +97,7 @@ func TestQuery_ContinuationSurvivesDelete(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, first.Items, 3)
 	require.Equal(t, 1, b.account.DeleteDocument("shop", "orders", "p0"))
+
 	second, err := pager.NextPage(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, `"p3"`, string(second.Items[0]))
@@ -97,7 +109,9 @@ func TestReadMany_ReturnsExistingItems(t *testing.T) {
 	require.NoError(t, b.account.Seed("shop", "orders", `{"id":"1","a":"x","b":true}`))
 	key := azcosmos.NewPartitionKeyString("x")
 	resp, err := b.container.ReadManyItems(t.Context(), []azcosmos.ItemIdentity{
-		{ID: "1", PartitionKey: key.AppendNumber(1)}, {ID: "1", PartitionKey: key.AppendBool(true)}, {ID: "2", PartitionKey: key.AppendNumber(1)},
+		{ID: "1", PartitionKey: key.AppendNumber(1)},
+		{ID: "1", PartitionKey: key.AppendBool(true)},
+		{ID: "2", PartitionKey: key.AppendNumber(1)},
 	}, nil)
 	require.NoError(t, err)
 	require.Len(t, resp.Items, 2)
@@ -108,6 +122,7 @@ func TestChangeFeed_ReturnsLatestVersions(t *testing.T) {
 	ranges, err := b.container.ReadFeedRanges(t.Context(), nil)
 	require.NoError(t, err)
 	require.Len(t, ranges, 1)
+
 	options := &azcosmos.ChangeFeedOptions{FeedRange: &ranges[0], MaxItemCount: 2}
 	feed := func() (ids []string, status int) {
 		resp, err := b.container.ReadChangeFeed(t.Context(), options)
@@ -162,12 +177,19 @@ func TestChangeFeed_StartsAtTime(t *testing.T) {
 		time.Sleep(time.Minute)
 		since := time.Now()
 		put("after")
-		resp, err := b.container.ReadChangeFeed(t.Context(), &azcosmos.ChangeFeedOptions{StartFrom: &since, FeedRange: &azcosmos.FeedRange{MaxExclusive: "FF"}})
+		resp, err := b.container.ReadChangeFeed(t.Context(), &azcosmos.ChangeFeedOptions{
+			StartFrom: &since,
+			FeedRange: &azcosmos.FeedRange{MaxExclusive: "FF"},
+		})
 		require.NoError(t, err)
 		require.Len(t, resp.Items, 1)
 		require.Equal(t, "after", idOf(t, resp.Items[0]))
+
 		tomorrow := since.Add(24 * time.Hour)
-		resp, err = b.container.ReadChangeFeed(t.Context(), &azcosmos.ChangeFeedOptions{StartFrom: &tomorrow, FeedRange: &azcosmos.FeedRange{MaxExclusive: "FF"}})
+		resp, err = b.container.ReadChangeFeed(t.Context(), &azcosmos.ChangeFeedOptions{
+			StartFrom: &tomorrow,
+			FeedRange: &azcosmos.FeedRange{MaxExclusive: "FF"},
+		})
 		require.NoError(t, err)
 		require.Equal(t, http.StatusNotModified, resp.RawResponse.StatusCode)
 	})

@@ -27,7 +27,8 @@ type Lag struct {
 func (a *Account) SetLag(l Lag) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lag, a.frozenAt = l, a.commits
+	a.lag = l
+	a.frozenAt = a.commits
 }
 
 // view is a replica's snapshot of a container.
@@ -135,13 +136,15 @@ func (a *Account) readDocument(q *request, c *container, key partitionKey, now t
 	if v == nil {
 		n := notFound()
 		r := errorReply(n.status, n.substatus, n.message)
-		r.charge, r.session = n.charge, session
+		r.charge = n.charge
+		r.session = session
 		return r
 	}
 
 	r := reply{status: http.StatusOK, etag: v.etag, session: session, body: v.raw, charge: a.readCharge(len(v.raw))}
 	if q.header.Get("If-None-Match") == v.etag {
-		r.status, r.body = http.StatusNotModified, nil
+		r.status = http.StatusNotModified
+		r.body = nil
 	}
 
 	return r

@@ -26,6 +26,7 @@ func TestLag_ReadAfterConflictCanMiss(t *testing.T) {
 	re := requireStatus(t, b.tryCreate(t.Context(), "a"), http.StatusConflict, 0)
 	_, err := b.read(t.Context(), "a", nil)
 	requireStatus(t, err, http.StatusNotFound, 0)
+
 	_, err = b.read(t.Context(), "a", withToken(re.RawResponse.Header.Get("x-ms-session-token")))
 	require.NoError(t, err)
 
@@ -36,6 +37,7 @@ func TestLag_ReadAfterConflictCanMiss(t *testing.T) {
 	require.NoError(t, err)
 	_, err = b.read(t.Context(), "a", nil)
 	require.NoError(t, err, "the replica still has the deleted document")
+
 	b.account.SetLag(cosmosdb.Lag{})
 	_, err = b.read(t.Context(), "a", nil)
 	requireStatus(t, err, http.StatusNotFound, 0)
@@ -50,6 +52,7 @@ func TestLag_ByDuration(t *testing.T) {
 		time.Sleep(time.Second)
 		_, err := b.container.ReplaceItem(t.Context(), pk, "a", []byte(`{"id":"a","n":2}`), nil)
 		require.NoError(t, err)
+
 		resp, err := b.read(t.Context(), "a", nil)
 		require.NoError(t, err)
 		require.Contains(t, string(resp.Value), `"n":1`)
@@ -71,12 +74,15 @@ func TestLag_SessionTokenAhead(t *testing.T) {
 		b.create(t, "b", `{"id":"b"}`)
 		_, err := b.read(t.Context(), "b", withToken("0:-1#2"))
 		re := requireStatus(t, err, http.StatusNotFound, 1002)
-		require.Equal(t, "0:-1#1", re.RawResponse.Header.Get("x-ms-session-token"), "the replica reports its own position")
+		require.Equal(t, "0:-1#1", re.RawResponse.Header.Get("x-ms-session-token"),
+			"the replica reports its own position")
+
 		time.Sleep(time.Second)
 		_, err = b.read(t.Context(), "b", withToken("0:-1#2"))
 		require.NoError(t, err)
 		_, err = b.read(t.Context(), "b", withToken("0:-1#99"))
 		requireStatus(t, err, http.StatusNotFound, 1002)
+
 		_, err = b.read(t.Context(), "b", withToken("nonsense"))
 		requireStatus(t, err, http.StatusBadRequest, 0)
 	})
@@ -90,6 +96,7 @@ func TestLag_FaultServesPreviousVersion(t *testing.T) {
 	lag()
 	_, err := b.read(t.Context(), "a", nil)
 	requireStatus(t, err, http.StatusNotFound, 0)
+
 	_, err = b.read(t.Context(), "a", nil)
 	require.NoError(t, err)
 
@@ -109,7 +116,10 @@ func TestLag_FaultServesPreviousVersion(t *testing.T) {
 func TestLag_BatchUsesPrimary(t *testing.T) {
 	b := newFixture(t, setup{spec: byPK})
 	b.account.SetLag(cosmosdb.Lag{Frozen: true, Tokens: true})
-	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("a"), nil); x.CreateItem(doc("b"), nil) })
+	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) {
+		x.CreateItem(doc("a"), nil)
+		x.CreateItem(doc("b"), nil)
+	})
 	require.NoError(t, err)
 	resp, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.ReadItem("a", nil) })
 	require.NoError(t, err)
@@ -119,7 +129,10 @@ func TestLag_BatchUsesPrimary(t *testing.T) {
 
 func TestLag_NeverShowsPartialBatch(t *testing.T) {
 	b := newFixture(t, setup{spec: byPK})
-	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("a"), nil); x.CreateItem(doc("b"), nil) })
+	_, err := b.batch(t, func(x *azcosmos.TransactionalBatch) {
+		x.CreateItem(doc("a"), nil)
+		x.CreateItem(doc("b"), nil)
+	})
 	require.NoError(t, err)
 	for _, want := range []int{0, 2} {
 		if want == 0 {

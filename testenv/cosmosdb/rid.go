@@ -25,7 +25,8 @@ func (a *Account) resolveRIDs(q *request) {
 		return
 	}
 
-	q.parts, q.rid = names, strings.ToLower(rid)
+	q.parts = names
+	q.rid = strings.ToLower(rid)
 	if q.resource == documentResource {
 		q.key = q.part(5)
 	}

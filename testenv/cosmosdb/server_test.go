@@ -47,6 +47,7 @@ func overSockets(t *testing.T, f func(t *testing.T, b *fixture, proto string, re
 			if s.tls {
 				server, err = b.account.ServeTLS(l)
 				require.NoError(t, err)
+
 				pool := x509.NewCertPool()
 				require.True(t, pool.AppendCertsFromPEM(server.CertificatePEM()))
 				transport.TLSClientConfig = &tls.Config{RootCAs: pool, NextProtos: s.alpn, MinVersion: tls.VersionTLS12}
@@ -71,6 +72,7 @@ func TestServer_WorksWithSDK(t *testing.T) {
 		resp, err := b.read(t.Context(), "a b?c", nil)
 		require.NoError(t, err)
 		require.Equal(t, proto, resp.RawResponse.Proto)
+
 		_, err = b.container.DeleteItem(t.Context(), azcosmos.NewPartitionKeyString("a b?c"), "a b?c", nil)
 		require.NoError(t, err)
 		_, err = b.read(t.Context(), "a b?c", nil)
@@ -135,6 +137,7 @@ func TestServer_CloseIsIdempotent(t *testing.T) {
 	s := b.account.Serve(l)
 	require.NoError(t, s.Shutdown(t.Context()))
 	require.NoError(t, s.Close())
+
 	again, err := net.Listen("tcp", l.Addr().String())
 	require.NoError(t, err)
 	require.NoError(t, again.Close())
@@ -149,13 +152,17 @@ func TestComputeGateway_AcceptsAnyID(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	pool := x509.NewCertPool()
 	require.True(t, pool.AppendCertsFromPEM(s.CertificatePEM()))
+
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}}
 	t.Cleanup(transport.CloseIdleConnections)
-	b.connect(t, s.URL(), azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: &http.Client{Transport: transport}}})
+	b.connect(t, s.URL(), azcosmos.ClientOptions{
+		ClientOptions: azcore.ClientOptions{Transport: &http.Client{Transport: transport}},
+	})
 	pk := azcosmos.NewPartitionKeyString("p")
 	for _, id := range []string{"a/b", `a\b`, "a#b", "trailing ", "a%20b", "a\tb"} {
 		_, err := b.container.CreateItem(t.Context(), pk, []byte(`{"id":`+quote(id)+`,"pk":"p"}`), nil)
 		require.NoError(t, err)
+
 		_, err = b.container.ReadItem(t.Context(), pk, id, nil)
 		require.NoError(t, err, "%q", id)
 	}

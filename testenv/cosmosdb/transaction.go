@@ -68,7 +68,8 @@ func (t *transaction) write(id string, doc *jsondoc.Object, old *version) *versi
 	doc.Set("_etag", v.etag)
 	doc.Set("_attachments", "attachments/")
 	doc.Set("_ts", float64(v.ts))
-	v.raw, v.terms = jsondoc.Encode(doc), terms(doc)
+	v.raw = jsondoc.Encode(doc)
+	v.terms = terms(doc)
 	if value, ok := doc.Get("ttl"); ok {
 		if ttl, err := readTTL(value); err == nil {
 			v.ttl = &ttl

@@ -32,8 +32,10 @@ func TestTTL_ExpiredDocumentCanBeRecreated(t *testing.T) {
 
 		pk := azcosmos.NewPartitionKeyString("a")
 		// An expired document is missing for a conditional write as well: 404, not 412 and not 200.
-		_, err = b.container.ReplaceItem(t.Context(), pk, "a", []byte(`{"id":"a"}`), &azcosmos.ItemOptions{IfMatchEtag: &first.ETag})
+		_, err = b.container.ReplaceItem(t.Context(), pk, "a", []byte(`{"id":"a"}`),
+			&azcosmos.ItemOptions{IfMatchEtag: &first.ETag})
 		requireStatus(t, err, http.StatusNotFound, 0)
+
 		_, err = b.container.DeleteItem(t.Context(), pk, "a", nil)
 		requireStatus(t, err, http.StatusNotFound, 0)
 		b.create(t, "a", `{"id":"a","again":true}`)
@@ -76,12 +78,16 @@ func TestTTL_NeedsContainerDefault(t *testing.T) {
 
 func TestTTL_ExpiredBlocksCreateUntilPurge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newFixture(t, setup{options: cosmosdb.Options{ExpiredBlocksCreate: true}, spec: cosmosdb.ContainerSpec{DefaultTTL: 10}})
+		b := newFixture(t, setup{
+			options: cosmosdb.Options{ExpiredBlocksCreate: true},
+			spec:    cosmosdb.ContainerSpec{DefaultTTL: 10},
+		})
 		b.create(t, "a", `{"id":"a"}`)
 		time.Sleep(10 * time.Second)
 		pk := azcosmos.NewPartitionKeyString("a")
 		_, err := b.container.CreateItem(t.Context(), pk, []byte(`{"id":"a"}`), nil)
 		requireStatus(t, err, http.StatusConflict, 0)
+
 		_, err = b.read(t.Context(), "a", nil)
 		requireStatus(t, err, http.StatusNotFound, 0)
 		require.Equal(t, 1, b.account.Purge())

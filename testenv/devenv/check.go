@@ -46,7 +46,9 @@ func (e *env) check(sent map[int64]traffic.Message) (traffic.Run, history.Report
 	checked, violations := run.AuditOutgoing()
 	report := append(history.Examine(run.Events, run.Expect(expect)), promise(auditPromise, len(sent), run.Audit()),
 		promise(sendingPromise, checked, violations))
-	if checked, violations = 0, nil; e.provider != nil {
+
+	checked, violations = 0, nil
+	if e.provider != nil {
 		checked, violations = e.provider.Audit(run)
 	}
 

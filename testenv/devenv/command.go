@@ -82,7 +82,8 @@ func run(ctx context.Context, args []string, sys system) int {
 
 func newRoot(sys system) *cobra.Command {
 	root := newServe(sys)
-	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SilenceErrors = true
+	root.SilenceUsage = true
 	root.CompletionOptions = cobra.CompletionOptions{HiddenDefaultCmd: true}
 	root.SetOut(sys.stdout)
 	root.SetErr(sys.stderr)

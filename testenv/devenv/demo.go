@@ -47,7 +47,8 @@ func runDemo(ctx context.Context, p programs, sys system) error {
 	}
 
 	sys.printLine("Running real workers against local Service Bus and Cosmos DB emulators.")
-	sys.printLine("Unlike in the templates, locks last %v and broker duplicate detection is off, so every copy arrives.",
+	sys.printLine(
+		"Unlike in the templates, locks last %v and broker duplicate detection is off, so every copy arrives.",
 		demoLock)
 	return withDemo(ctx, sys, p, creates, func(orders *demo) error {
 		err := orders.play(ctx, orders.newOrders, orders.repeats, orders.crash)

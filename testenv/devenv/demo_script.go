@@ -57,7 +57,8 @@ func (d *demo) newOrders(ctx context.Context) error {
 		order("1002", `{"orderId":"1002","customer":"Grace","amount":12.5}`, "new order", "the order was created", 1),
 		order(
 			"1003",
-			`{"orderId":"1003","lines":[{"sku":"tea","quantity":2},{"sku":"pot","quantity":1},{"sku":"cup","quantity":6}]}`,
+			`{"orderId":"1003","lines":[{"sku":"tea","quantity":2},{"sku":"pot","quantity":1},`+
+				`{"sku":"cup","quantity":6}]}`,
 			"new order with three lines",
 			"the order and its 3 lines were created in one transaction",
 			4,
@@ -67,7 +68,8 @@ func (d *demo) newOrders(ctx context.Context) error {
 }
 
 func (d *demo) repeats(ctx context.Context) error {
-	d.sys.printLine("Sending an exact duplicate, a duplicate with reordered members, and a reused id with a new amount.")
+	d.sys.printLine(
+		"Sending an exact duplicate, a duplicate with reordered members, and a reused id with a new amount.")
 	return d.sendAndWait(
 		ctx,
 		order(
@@ -156,7 +158,8 @@ func (d *demo) firstChanges(ctx context.Context) error {
 }
 
 func (d *demo) laterChanges(ctx context.Context) error {
-	d.sys.printLine("Repeating the payment, debit and shipment, then sending a second payment and debit, and version 1.")
+	d.sys.printLine(
+		"Repeating the payment, debit and shipment, then sending a second payment and debit, and version 1.")
 	return d.sendAndWait(
 		ctx,
 		command("2001", traffic.Capture, "bill-1", 40, "2001 again", "its inbox record exists", 0),

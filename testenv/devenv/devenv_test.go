@@ -94,7 +94,8 @@ func call(t *testing.T, ctx context.Context, environ []string, args ...string) (
 func withWorkers(t *testing.T, args ...string) []string {
 	t.Helper()
 	dir := t.TempDir()
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", dir+string(filepath.Separator), "../../cmd/orderworker", "../../cmd/shop").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", dir+string(filepath.Separator),
+		"../../cmd/orderworker", "../../cmd/shop").CombinedOutput()
 	require.NoError(t, err, string(out))
 	return append(args, "--worker", filepath.Join(dir, "orderworker"), "--shop", filepath.Join(dir, "shop"))
 }
@@ -109,6 +110,7 @@ func TestDemo_ShowsEveryOutcome(t *testing.T) {
 	environ := append(os.Environ(), "SERVICEBUS_NAMESPACE_FQDN=shop.servicebus.windows.net", "WORKER_NONSENSE=1")
 	code, out, errs := call(t, t.Context(), environ, withWorkers(t, "demo")...)
 	require.Zero(t, code, "%s\n%s", out, errs)
+
 	flat := strings.Join(strings.Fields(out), " ")
 	for _, want := range []string{
 		"1001 new order committed, completed: the order was created",
@@ -136,7 +138,8 @@ func TestDemo_ShowsEveryOutcome(t *testing.T) {
 
 func TestTorture_RealWorkerKeepsInvariants(t *testing.T) {
 	simulation.Long(t)
-	code, out, errs := call(t, t.Context(), os.Environ(), withWorkers(t, "torture", "--minutes", "0.1", "--seed", "1")...)
+	code, out, errs := call(t, t.Context(), os.Environ(),
+		withWorkers(t, "torture", "--minutes", "0.1", "--seed", "1")...)
 	require.Zero(t, code, "%s\n%s", out, errs)
 	require.Regexp(t, regexp.MustCompile(`workers\s+\d+  [1-9]\d* killed`), out)
 	require.Regexp(t, regexp.MustCompile(`faults\s+[1-9]`), out)
@@ -151,6 +154,7 @@ func TestTorture_DetectsLostMessages(t *testing.T) {
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, errs, "broken promise", out)
 	require.Contains(t, errs, "Repeat with: devenv torture --minutes 0.02 --seed 1")
+
 	kept := regexp.MustCompile(`the history is in (\S+)`).FindStringSubmatch(errs)
 	require.NotEmpty(t, kept, errs)
 	require.FileExists(t, kept[1])
@@ -186,10 +190,15 @@ func TestDemo_InterruptCleansUp(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var out, errs bytes.Buffer
 	environ := append(os.Environ(), roleVariable+"=lossy")
-	code := run(ctx, withFakeWorkers("demo"), system{environ: environ, stdout: interrupting{&out, "Worker 1 starts", stop}, stderr: &errs})
+	code := run(ctx, withFakeWorkers("demo"), system{
+		environ: environ,
+		stdout:  interrupting{&out, "Worker 1 starts", stop},
+		stderr:  &errs,
+	})
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, errs.String(), "interrupted")
 	require.NotContains(t, out.String(), "Worker logs")
+
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Empty(t, left)
@@ -201,14 +210,22 @@ func TestServe_RunsUntilStopped(t *testing.T) {
 	require.NoError(t, err)
 	defer out.Close()
 
-	o := serveOptions{host: "127.0.0.1", noDuplicate: true, lock: 7 * time.Second, deliveries: 4, historyFile: filepath.Join(t.TempDir(), "history.jsonl")}
+	o := serveOptions{
+		host:        "127.0.0.1",
+		noDuplicate: true,
+		lock:        7 * time.Second,
+		deliveries:  4,
+		historyFile: filepath.Join(t.TempDir(), "history.jsonl"),
+	}
 	done := make(chan error, 1)
 	errs, err := os.Create(filepath.Join(t.TempDir(), "errs"))
 	require.NoError(t, err)
 	defer errs.Close()
 
 	go func() { done <- serve(ctx, o, testenv.Addresses{}, system{stdout: out, stderr: errs}) }()
-	require.Eventually(t, func() bool { return strings.Contains(output{out}.String(), "/queues\n") }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool {
+		return strings.Contains(output{out}.String(), "/queues\n")
+	}, 10*time.Second, 10*time.Millisecond)
 	text := output{out}.String()
 	require.Contains(t, text, "queue orders: lock 7s, 4 deliveries, no duplicate detection")
 
@@ -264,7 +281,12 @@ func TestRefusals_AreDeduplicatedAndBounded(t *testing.T) {
 func TestServe_UsesOfficialPorts(t *testing.T) {
 	at, err := serveOptions{host: "127.0.0.1"}.addresses()
 	require.NoError(t, err)
-	require.Equal(t, testenv.Addresses{AMQP: "127.0.0.1:5672", Management: "127.0.0.1:5300", Cosmos: "127.0.0.1:8081"}, at)
+	require.Equal(t, testenv.Addresses{
+		AMQP:       "127.0.0.1:5672",
+		Management: "127.0.0.1:5300",
+		Cosmos:     "127.0.0.1:8081",
+	}, at)
+
 	at, err = serveOptions{host: "::1", portOffset: 1000}.addresses()
 	require.NoError(t, err)
 	require.Equal(t, testenv.Addresses{AMQP: "[::1]:6672", Management: "[::1]:6300", Cosmos: "[::1]:9081"}, at)
@@ -282,7 +304,9 @@ func exports(text string) map[string]string {
 func TestRun_ExplainsUsageErrors(t *testing.T) {
 	empty := t.TempDir()
 	wrong := filepath.Join(empty, "wrong.json")
-	require.NoError(t, os.WriteFile(wrong, []byte(`{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[]}]}}`), 0o600))
+	require.NoError(t,
+		os.WriteFile(wrong, []byte(`{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[]}]}}`), 0o600))
+
 	tests := []struct {
 		name string
 		args []string
@@ -325,6 +349,12 @@ func TestQuote_MakesOneShellWord(t *testing.T) {
 }
 
 func TestWorkerEnvironment_DropsServiceVariables(t *testing.T) {
-	got := workerEnvironment([]string{"PATH=/bin", "COSMOS_KEY=x", "AZURE_CLIENT_ID=y", "OTEL_SERVICE_NAME=z", "HOME=/"}, []string{"COSMOS_KEY=own"})
+	got := workerEnvironment([]string{
+		"PATH=/bin",
+		"COSMOS_KEY=x",
+		"AZURE_CLIENT_ID=y",
+		"OTEL_SERVICE_NAME=z",
+		"HOME=/",
+	}, []string{"COSMOS_KEY=own"})
 	require.Equal(t, []string{"PATH=/bin", "HOME=/", "COSMOS_KEY=own"}, got)
 }

@@ -51,11 +51,13 @@ func newEnv(
 	settings ...string,
 ) (*env, error) {
 	options := testenv.Options{Faults: faults, Adjust: func(q *servicebus.Queue) {
-		q.LockDuration, q.RequiresDuplicateDetection = lock, false
+		q.LockDuration = lock
+		q.RequiresDuplicateDetection = false
 	}}
 	switch {
 	case kind == subscribes:
-		options.Config, options.Queue = strings.NewReader(topicConfig), "order-events/Subscriptions/billing"
+		options.Config = strings.NewReader(topicConfig)
+		options.Queue = "order-events/Subscriptions/billing"
 	case kind >= sends:
 		options.Config = strings.NewReader(traffic.Config)
 	}
@@ -93,7 +95,8 @@ func (e *env) addFleets(sys system, p programs, settings []string) (err error) {
 
 	shopSettings := append(slices.Clone(settings), "WORKER_PARTITION=property:"+traffic.EntityProperty)
 	if e.work >= sends {
-		shopSettings = append(shopSettings, "SHOP_SENDS=true", "WORKER_DESTINATIONS="+traffic.Deliveries+","+traffic.Events,
+		shopSettings = append(shopSettings, "SHOP_SENDS=true",
+			"WORKER_DESTINATIONS="+traffic.Deliveries+","+traffic.Events,
 			"WORKER_OUTBOX_EVERY=1s", "WORKER_OUTBOX_AFTER=10s")
 	}
 	if e.fleet, err = newFleet(p.shop, workerEnvironment(sys.environ, shopSettings)); err != nil || e.work < sends {

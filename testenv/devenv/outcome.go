@@ -93,7 +93,8 @@ func outcomeOf(events []history.Event, sequence int64, document string) *outcome
 		case e.Op == history.Lock && e.Effect:
 			// Use the broker's count: a message that arrives just after a receive is cancelled is
 			// released and does not count.
-			o.deliveries, locked = e.Delivery, true
+			o.deliveries = e.Delivery
+			locked = true
 		case e.Op == history.LockExpired, (e.Op == history.Abandon || e.Op == history.Release) && e.Effect:
 			locked = false
 		case e.Op == history.Complete && e.Effect:

@@ -47,7 +47,8 @@ func start(name, path string, env []string, logFile string, args ...string) (*pr
 
 	p := &process{name: name, cmd: cmd, log: log, term: term, done: make(chan struct{})}
 	go func() {
-		if p.err = cmd.Wait(); errors.Is(p.err, context.Canceled) {
+		p.err = cmd.Wait()
+		if errors.Is(p.err, context.Canceled) {
 			p.err = nil // clean exit after SIGTERM
 		}
 		_ = log.Close() // only the child wrote to it

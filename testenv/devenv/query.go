@@ -60,7 +60,8 @@ devenv prints.`,
 		},
 	}
 
-	defaultPath := cmp.Or(sys.getenv("COSMOS_DATABASE"), "orders") + "/" + cmp.Or(sys.getenv("COSMOS_CONTAINER"), "orders")
+	defaultDatabase := cmp.Or(sys.getenv("COSMOS_DATABASE"), "orders")
+	defaultPath := defaultDatabase + "/" + cmp.Or(sys.getenv("COSMOS_CONTAINER"), "orders")
 	c.Flags().StringVar(&path, "container", defaultPath, "`DATABASE/NAME` of the container")
 	c.Flags().StringVar(&endpoint, "endpoint", "", "`URL` of the emulator (default COSMOS_ENDPOINT, or port 8081)")
 	return c

@@ -275,7 +275,8 @@ func (r *round) progress(ctx context.Context) error {
 			return false, err
 		}
 		r.sys.printLine(
-			"%3.0fs  sent %d, on the queue %d, dead-lettered %d, documents %d, faults %d, workers killed %d and stopped %d",
+			"%3.0fs  sent %d, on the queue %d, dead-lettered %d, documents %d, faults %d, "+
+				"workers killed %d and stopped %d",
 			time.Since(r.started).Seconds(),
 			len(r.sent),
 			counts.Active+counts.Locked,

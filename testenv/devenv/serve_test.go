@@ -29,7 +29,11 @@ func TestServe_ExplainsWildcardHost(t *testing.T) {
 	require.NoError(t, err)
 	defer env.Close()
 
-	at, err := env.Serve(t.Context(), testenv.Addresses{AMQP: "0.0.0.0:0", Management: "0.0.0.0:0", Cosmos: "0.0.0.0:0"})
+	at, err := env.Serve(t.Context(), testenv.Addresses{
+		AMQP:       "0.0.0.0:0",
+		Management: "0.0.0.0:0",
+		Cosmos:     "0.0.0.0:0",
+	})
 	require.NoError(t, err)
 	var out writer
 	serveOptions{host: "0.0.0.0"}.printIntro(&out, env, at)

@@ -25,7 +25,8 @@ type tally struct {
 // add adds a round whose workers have ended.
 func (t *tally) add(r *round, run traffic.Run, report history.Report) {
 	if t.sent == nil {
-		t.sent, t.dead = map[string]int{}, map[string]int{}
+		t.sent = map[string]int{}
+		t.dead = map[string]int{}
 	}
 
 	for _, m := range run.Sent {
@@ -52,7 +53,9 @@ func (t *tally) add(r *round, run traffic.Run, report history.Report) {
 	}
 
 	t.documents += len(run.Documents)
-	t.killed, t.stopped, t.started = t.killed+r.killed, t.stopped+r.stopped, t.started+r.fleet.started
+	t.killed += r.killed
+	t.stopped += r.stopped
+	t.started += r.fleet.started
 	if r.next != nil {
 		t.started += r.next.started
 	}

@@ -12,7 +12,8 @@ import (
 )
 
 // topicConfig declares a topic with two subscriptions. shipping requires sessions.
-const topicConfig = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Topics":[{"Name":"order-events","Subscriptions":[
+const topicConfig = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Topics":[
+	{"Name":"order-events","Subscriptions":[
 	{"Name":"billing"},{"Name":"shipping","Properties":{"LockDuration":"PT5S","RequiresSession":true}}]}]}]}}`
 
 // consumers are the subscriptions of the topic, in the order of the fleets.
@@ -34,7 +35,8 @@ func (d *demo) subscribe(ctx context.Context) error {
 	}
 
 	d.sys.printLine("\nTwo consumers of a topic share one container: billing, and shipping, which uses sessions.")
-	d.sys.printLine("Sending three interleaved messages for each of two customers (one session each), and one duplicate.\n")
+	d.sys.printLine(
+		"Sending three interleaved messages for each of two customers (one session each), and one duplicate.\n")
 
 	var lines []string
 	for _, id := range append(topicMessages[:], topicMessages[0]) {
@@ -63,7 +65,8 @@ func (d *demo) subscribe(ctx context.Context) error {
 		return d.withEvidence(broken)
 	}
 
-	d.sys.printLine("\n%d invariants hold for each consumer: no message was lost, applied twice or out of session order.",
+	d.sys.printLine(
+		"\n%d invariants hold for each consumer: no message was lost, applied twice or out of session order.",
 		checked)
 	return nil
 }

@@ -89,7 +89,8 @@ func runTorture(ctx context.Context, o tortureOptions, sys system) error {
 	}
 
 	duration := time.Duration(o.minutes * float64(time.Minute)).Round(time.Second / 10)
-	sys.printLine("Torture with seed %d for %v: %d workers, %d messages per second.", o.seed, duration, o.workers, o.rate)
+	sys.printLine("Torture with seed %d for %v: %d workers, %d messages per second.", o.seed, duration,
+		o.workers, o.rate)
 	var sum tally
 	broken := o.rounds(ctx, duration, sys, &sum)
 	sum.print(sys.stdout)

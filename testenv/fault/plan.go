@@ -79,7 +79,8 @@ func (p *Plan) Add(rules ...*Rule) {
 func (p *Plan) Clear() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.rules, p.random = nil, nil
+	p.rules = nil
+	p.random = nil
 }
 
 // Applied returns the number of faults injected so far.

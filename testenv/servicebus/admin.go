@@ -135,8 +135,11 @@ func (b *Broker) adminRights(r *http.Request) (Rights, string) {
 // unauthorized returns Azure's response to a request that lacks the Manage right.
 func (a adminRequest) unauthorized(method string) adminReply {
 	if a.kind == adminSubscription || a.kind == adminRule {
-		operation := map[string]string{http.MethodGet: "Get", http.MethodPut: "CreateOrUpdate", http.MethodDelete: "Delete"}[method] + string(
-			a.kind)
+		operation := map[string]string{
+			http.MethodGet:    "Get",
+			http.MethodPut:    "CreateOrUpdate",
+			http.MethodDelete: "Delete",
+		}[method] + string(a.kind)
 		if a.list {
 			operation = "Enumerate" + string(a.kind) + "s"
 		}
@@ -181,7 +184,8 @@ func readAdminRequest(r *http.Request) (adminRequest, error) {
 
 	a.description = e.Content.Description
 	if a.kind == adminEntity {
-		a.kind = map[string]adminKind{"QueueDescription": adminQueue, "TopicDescription": adminTopic}[a.description.XMLName.Local]
+		kinds := map[string]adminKind{"QueueDescription": adminQueue, "TopicDescription": adminTopic}
+		a.kind = kinds[a.description.XMLName.Local]
 	}
 	if a.list || a.kind == adminNamespace || a.description.XMLName.Local != string(a.kind)+"Description" {
 		return a, fmt.Errorf("%q is not valid in a PUT to this path", a.description.XMLName.Local)
@@ -199,7 +203,8 @@ func (a *adminRequest) readPath(path string) {
 	case is(0, "$namespaceinfo"):
 		a.kind = adminNamespace
 	case is(0, "$Resources"):
-		a.list, a.kind = true, adminQueue
+		a.list = true
+		a.kind = adminQueue
 		if is(1, "Topics") {
 			a.kind = adminTopic
 		}
@@ -222,7 +227,8 @@ func (a *adminRequest) readPath(path string) {
 		a.parent = strings.Join(parts[:n-2], "/")
 		a.name = parts[n-1]
 	default:
-		a.kind, a.name = adminEntity, path
+		a.kind = adminEntity
+		a.name = path
 	}
 }
 

@@ -35,7 +35,8 @@ func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 // entry returns an ATOM entry.
 func (b *Broker) entry(path, title, description, content string, updated time.Time) string {
 	return fmt.Sprintf(
-		`<entry xmlns="%s"><id>sb://%s/%s</id><title type="text">%s</title><updated>%s</updated><author><name>%s</name></author>`+
+		`<entry xmlns="%s"><id>sb://%s/%s</id><title type="text">%s</title><updated>%s</updated>`+
+			`<author><name>%s</name></author>`+
 			`<content type="application/xml"><%s xmlns="%s" xmlns:i="%s">%s</%s></content></entry>`,
 		atomNamespace,
 		escapeXML(b.opts.Config.Namespace),
@@ -85,8 +86,8 @@ func feed[T any](title string, a adminRequest, all []T, entryOf func(T) string) 
 func (b *Broker) namespaceEntry() string {
 	name, at := escapeXML(b.opts.Config.Namespace), formatTime(b.created)
 	return b.entry("$namespaceinfo", name, "NamespaceInfo", fmt.Sprintf(
-		"<CreatedTime>%s</CreatedTime><MessagingSKU>Standard</MessagingSKU><ModifiedTime>%s</ModifiedTime><Name>%s</Name><NamespaceType>Messaging</NamespaceType>"+
-			"",
+		"<CreatedTime>%s</CreatedTime><MessagingSKU>Standard</MessagingSKU><ModifiedTime>%s</ModifiedTime>"+
+			"<Name>%s</Name><NamespaceType>Messaging</NamespaceType>",
 		at, at, name), b.created)
 }
 

@@ -101,7 +101,8 @@ func (b *Broker) newEntityLocked(a adminRequest) (*entity, []string) {
 		e = newEntity(b, map[adminKind]kind{adminQueue: kindQueue, adminTopic: kindTopic}[a.kind], cfg)
 	}
 
-	e.details, e.status = r.details(), r.status(Active)
+	e.details = r.details()
+	e.status = r.status(Active)
 	return e, r.problems
 }
 
@@ -114,7 +115,8 @@ func (b *Broker) updateLocked(a adminRequest, e *entity) adminReply {
 	r := &settingsReader{broker: b, d: a.description, existing: e}
 	cfg := r.settings(e.cfg)
 	for name, changed := range map[string]bool{
-		"RequiresSession": cfg.RequiresSession != e.cfg.RequiresSession, "RequiresDuplicateDetection": cfg.RequiresDuplicateDetection != e.cfg.RequiresDuplicateDetection,
+		"RequiresSession":            cfg.RequiresSession != e.cfg.RequiresSession,
+		"RequiresDuplicateDetection": cfg.RequiresDuplicateDetection != e.cfg.RequiresDuplicateDetection,
 	} {
 		if changed {
 			r.problems = append(r.problems,
@@ -127,7 +129,10 @@ func (b *Broker) updateLocked(a adminRequest, e *entity) adminReply {
 		return adminError(http.StatusBadRequest, "SubCode=40000. %s", strings.Join(r.problems, "; "))
 	}
 
-	e.cfg, e.details, e.status, e.updated = cfg, r.details(), r.status(e.status), time.Now()
+	e.cfg = cfg
+	e.details = r.details()
+	e.status = r.status(e.status)
+	e.updated = time.Now()
 	e.duplicates.window = cfg.DuplicateDetectionHistoryTimeWindow
 	return adminReply{status: http.StatusOK, body: b.entityEntryLocked(e), after: func() {
 		b.spawn(func() {

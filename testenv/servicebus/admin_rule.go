@@ -137,7 +137,8 @@ func (b *Broker) ruleEntry(e *entity, r *rule) string {
 	action := `<Action i:type="EmptyRuleAction"></Action>`
 	if r.Action != "" {
 		action = fmt.Sprintf(
-			`<Action i:type="SqlRuleAction"><SqlExpression>%s</SqlExpression><CompatibilityLevel>20</CompatibilityLevel>%s</Action>`,
+			`<Action i:type="SqlRuleAction"><SqlExpression>%s</SqlExpression>`+
+				`<CompatibilityLevel>20</CompatibilityLevel>%s</Action>`,
 			escapeXML(r.Action),
 			xmlValues("Parameters", r.ActionParameters),
 		)
@@ -151,15 +152,22 @@ func xmlFilter(f Filter) string {
 	switch f := f.(type) {
 	case SQLFilter:
 		return fmt.Sprintf(
-			`<Filter i:type="SqlFilter"><SqlExpression>%s</SqlExpression><CompatibilityLevel>20</CompatibilityLevel>%s</Filter>`,
+			`<Filter i:type="SqlFilter"><SqlExpression>%s</SqlExpression>`+
+				`<CompatibilityLevel>20</CompatibilityLevel>%s</Filter>`,
 			escapeXML(f.Expression),
 			xmlValues("Parameters", f.Parameters),
 		)
 	case CorrelationFilter:
 		var s strings.Builder
 		for _, one := range []xmlSetting{
-			{"CorrelationId", f.CorrelationID}, {"MessageId", f.MessageID}, {"To", f.To}, {"ReplyTo", f.ReplyTo}, {"Label", f.Subject},
-			{"SessionId", f.SessionID}, {"ReplyToSessionId", f.ReplyToSessionID}, {"ContentType", f.ContentType},
+			{"CorrelationId", f.CorrelationID},
+			{"MessageId", f.MessageID},
+			{"To", f.To},
+			{"ReplyTo", f.ReplyTo},
+			{"Label", f.Subject},
+			{"SessionId", f.SessionID},
+			{"ReplyToSessionId", f.ReplyToSessionID},
+			{"ContentType", f.ContentType},
 		} {
 			if one.value != "" {
 				fmt.Fprintf(&s, "<%s>%s</%s>", one.name, escapeXML(one.value), one.name)
@@ -171,10 +179,12 @@ func xmlFilter(f Filter) string {
 			xmlValues("Properties", f.Properties),
 		)
 	case FalseFilter:
-		return `<Filter i:type="FalseFilter"><SqlExpression>1=0</SqlExpression><CompatibilityLevel>20</CompatibilityLevel></Filter>`
+		return `<Filter i:type="FalseFilter"><SqlExpression>1=0</SqlExpression>` +
+			`<CompatibilityLevel>20</CompatibilityLevel></Filter>`
 	}
 
-	return `<Filter i:type="TrueFilter"><SqlExpression>1=1</SqlExpression><CompatibilityLevel>20</CompatibilityLevel></Filter>`
+	return `<Filter i:type="TrueFilter"><SqlExpression>1=1</SqlExpression>` +
+		`<CompatibilityLevel>20</CompatibilityLevel></Filter>`
 }
 
 // xmlValues encodes key-value pairs, sorted by key.
@@ -184,7 +194,8 @@ func xmlValues(name string, values map[string]any) string {
 		kind, text := xmlValue(values[key])
 		fmt.Fprintf(
 			&s,
-			`<KeyValueOfstringanyType><Key>%s</Key><Value i:type="d6p1:%s" xmlns:d6p1="%s">%s</Value></KeyValueOfstringanyType>`,
+			`<KeyValueOfstringanyType><Key>%s</Key><Value i:type="d6p1:%s" xmlns:d6p1="%s">%s</Value>`+
+				`</KeyValueOfstringanyType>`,
 			escapeXML(key),
 			kind,
 			xmlSchema,

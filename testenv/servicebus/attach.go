@@ -29,9 +29,11 @@ func (b *Broker) resolve(address string) (n *node, err *amqp.Error, unsupported 
 
 	n = &node{path: path}
 	if p, ok := strings.CutSuffix(path, managementSuffix); ok {
-		n.kind, n.path = nodeManagement, p
+		n.kind = nodeManagement
+		n.path = p
 	}
-	if n.store = b.namespace.lookup(n.path); n.store != nil {
+	n.store = b.namespace.lookup(n.path)
+	if n.store != nil {
 		return n, nil, false
 	}
 	if feature := unimplementedPath(n.path); feature != "" {
@@ -125,7 +127,8 @@ func (b *Broker) attach(l *amqp.Link, a amqp.Attach, address string) {
 	case !l.PeerReceives():
 		terms.MaxMessageSize = uint64(b.maxMessageSize(n))
 		terms.Properties = amqp.Map{{Key: propertyBatchSize, Value: min(terms.MaxMessageSize, maxBatchSize)}}
-		if terms.Credit = uint32(b.opts.SenderCredit); b.opts.WithholdCredit && n.kind == nodeEntity {
+		terms.Credit = uint32(b.opts.SenderCredit)
+		if b.opts.WithholdCredit && n.kind == nodeEntity {
 			terms.Credit = 0
 		}
 	case n.kind == nodeEntity:
@@ -165,7 +168,8 @@ func (b *Broker) admit(l *amqp.Link, a amqp.Attach, address string) (*node, *amq
 			return nil, err
 		}
 		_, session := requestedSession(a)
-		if err := cmp.Or(n.store.checkSessionMode(session), n.store.checkNotForwarding()); l.PeerReceives() && err != nil {
+		err := cmp.Or(n.store.checkSessionMode(session), n.store.checkNotForwarding())
+		if l.PeerReceives() && err != nil {
 			return nil, err
 		}
 	}

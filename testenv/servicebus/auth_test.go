@@ -25,8 +25,10 @@ import (
 func (w *env) dialString(connection string) *azservicebus.Client {
 	w.t.Helper()
 	c, err := azservicebus.NewClientFromConnectionString(connection, &azservicebus.ClientOptions{
-		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) { return w.Dial(ctx) },
-		RetryOptions:     azservicebus.RetryOptions{MaxRetries: -1},
+		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+			return w.Dial(ctx)
+		},
+		RetryOptions: azservicebus.RetryOptions{MaxRetries: -1},
 	})
 	require.NoError(w.t, err)
 	w.t.Cleanup(func() { _ = c.Close(context.Background()) })
@@ -39,7 +41,8 @@ func sign(resource, name, secret string, expires time.Time) string {
 	se := fmt.Sprint(expires.Unix())
 	h := hmac.New(sha256.New, []byte(secret))
 	h.Write([]byte(sr + "\n" + se))
-	return "SharedAccessSignature sr=" + sr + "&sig=" + url.QueryEscape(base64.StdEncoding.EncodeToString(h.Sum(nil))) + "&se=" + se + "&skn=" + name
+	return "SharedAccessSignature sr=" + sr + "&sig=" +
+		url.QueryEscape(base64.StdEncoding.EncodeToString(h.Sum(nil))) + "&se=" + se + "&skn=" + name
 }
 
 func TestAuth_VerifiesSAS(t *testing.T) {
@@ -57,19 +60,40 @@ func TestAuth_VerifiesSAS(t *testing.T) {
 		"a good key": {connection: func() string {
 			return "Endpoint=" + host + ";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE"
 		}},
-		"a signature for the namespace": {connection: key("amqps://embedded.example/", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour)},
-		"a signature for the queue":     {connection: key("sb://embedded.example/orders", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour)},
+		"a signature for the namespace": {
+			connection: key("amqps://embedded.example/", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour),
+		},
+		"a signature for the queue": {
+			connection: key("sb://embedded.example/orders", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour),
+		},
 		"a wrong key": {problem: "InvalidSignature", connection: func() string {
 			return "Endpoint=" + host + ";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=wrong"
 		}},
 		"an unknown key": {problem: "no key is named", connection: func() string {
 			return "Endpoint=" + host + ";SharedAccessKeyName=other;SharedAccessKey=SAS_KEY_VALUE"
 		}},
-		"a signature for another queue": {problem: "InvalidAudience", connection: key("sb://embedded.example/ord", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour)},
-		"a signature for another host":  {problem: "InvalidAudience", connection: key("sb://other.example/orders", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour)},
-		"a signature that has expired":  {problem: "ExpiredToken", connection: key("sb://embedded.example/", "RootManageSharedAccessKey", "SAS_KEY_VALUE", -time.Second)},
-		"malformed token":               {problem: "does not begin with", connection: func() string { return "Endpoint=" + host + ";SharedAccessSignature=nonsense" }},
-		"a signature without an expiry": {problem: "expiry", connection: func() string { return "Endpoint=" + host + ";SharedAccessSignature=SharedAccessSignature sr=x&sig=y" }},
+		"a signature for another queue": {
+			problem:    "InvalidAudience",
+			connection: key("sb://embedded.example/ord", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour),
+		},
+		"a signature for another host": {
+			problem:    "InvalidAudience",
+			connection: key("sb://other.example/orders", "RootManageSharedAccessKey", "SAS_KEY_VALUE", time.Hour),
+		},
+		"a signature that has expired": {
+			problem:    "ExpiredToken",
+			connection: key("sb://embedded.example/", "RootManageSharedAccessKey", "SAS_KEY_VALUE", -time.Second),
+		},
+		"malformed token": {
+			problem:    "does not begin with",
+			connection: func() string { return "Endpoint=" + host + ";SharedAccessSignature=nonsense" },
+		},
+		"a signature without an expiry": {
+			problem: "expiry",
+			connection: func() string {
+				return "Endpoint=" + host + ";SharedAccessSignature=SharedAccessSignature sr=x&sig=y"
+			},
+		},
 		"a signature that is not base64": {problem: "base64", connection: func() string {
 			return "Endpoint=" + host + ";SharedAccessSignature=SharedAccessSignature sr=x&sig=!&se=99999999999"
 		}},
@@ -79,6 +103,7 @@ func TestAuth_VerifiesSAS(t *testing.T) {
 				w := open(t, servicebus.Options{})
 				s, err := w.dialString(tt.connection()).NewSender("orders", nil)
 				require.NoError(t, err)
+
 				err = s.SendMessage(within(t, time.Minute), message("m1", "{}"), nil)
 				if tt.problem == "" {
 					require.NoError(t, err)
@@ -86,7 +111,9 @@ func TestAuth_VerifiesSAS(t *testing.T) {
 				}
 				requireCode(t, azservicebus.CodeUnauthorizedAccess, err)
 				require.ErrorContains(t, err, tt.problem)
-				require.Equal(t, 1, w.history.Count(func(e history.Event) bool { return e.Op == history.PutToken && e.Status == 401 }))
+				require.Equal(t, 1, w.history.Count(func(e history.Event) bool {
+					return e.Op == history.PutToken && e.Status == 401
+				}))
 			})
 		})
 	}
@@ -103,9 +130,14 @@ func TestAuth_AcceptJWT(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := open(t, servicebus.Options{AcceptJWT: accept})
-				c, err := azservicebus.NewClient("embedded.example", staticCredential("a.b.c"), &azservicebus.ClientOptions{
-					NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) { return w.Dial(ctx) },
-				})
+				c, err := azservicebus.NewClient("embedded.example", staticCredential("a.b.c"),
+					&azservicebus.ClientOptions{
+						NewWebSocketConn: func(
+							ctx context.Context, _ azservicebus.NewWebSocketConnArgs,
+						) (net.Conn, error) {
+							return w.Dial(ctx)
+						},
+					})
 				require.NoError(t, err)
 				defer func() { _ = c.Close(context.Background()) }()
 
@@ -129,6 +161,7 @@ func TestAttach_MissingQueueIsNotFound(t *testing.T) {
 		s, err := w.client.NewSender("nowhere", nil)
 		require.NoError(t, err)
 		requireCode(t, azservicebus.CodeNotFound, s.SendMessage(within(t, time.Minute), message("m1", "{}"), nil))
+
 		r, err := w.client.NewReceiverForQueue("nowhere", nil)
 		require.NoError(t, err)
 		_, err = r.ReceiveMessages(within(t, time.Minute), 1, nil)
@@ -138,15 +171,20 @@ func TestAttach_MissingQueueIsNotFound(t *testing.T) {
 }
 
 func TestAttach_IgnoresNameCase(t *testing.T) {
-	bubble(t, servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{{Name: "Team/Orders"}}}}, func(t *testing.T, w *env) {
+	bubble(t, servicebus.Options{
+		Config: servicebus.Config{Queues: []servicebus.Queue{{Name: "Team/Orders"}}},
+	}, func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("team/ORDERS", nil)
 		require.NoError(t, err)
 		require.NoError(t, s.SendMessage(within(t, time.Minute), message("m1", "{}"), nil))
+
 		r, err := w.client.NewReceiverForQueue("TEAM/orders", nil)
 		require.NoError(t, err)
 		m := take(t, r, 1)[0]
 		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), m, nil))
-		d, err := w.client.NewReceiverForQueue("TEAM/orders", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter})
+		d, err := w.client.NewReceiverForQueue("TEAM/orders", &azservicebus.ReceiverOptions{
+			SubQueue: azservicebus.SubQueueDeadLetter,
+		})
 		require.NoError(t, err)
 		require.Equal(t, "Team/Orders", *take(t, d, 1)[0].DeadLetterSource)
 	})
@@ -154,7 +192,8 @@ func TestAttach_IgnoresNameCase(t *testing.T) {
 
 func TestAuth_EnforcesKeyRights(t *testing.T) {
 	o := servicebus.Options{Keys: []servicebus.Key{
-		{Name: "sender", Secret: "s", Rights: servicebus.Send}, {Name: "listener", Secret: "l", Rights: servicebus.Listen},
+		{Name: "sender", Secret: "s", Rights: servicebus.Send},
+		{Name: "listener", Secret: "l", Rights: servicebus.Listen},
 	}}
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, o)
@@ -163,12 +202,15 @@ func TestAuth_EnforcesKeyRights(t *testing.T) {
 		s, err := sender.NewSender("orders", nil)
 		require.NoError(t, err)
 		require.NoError(t, s.SendMessage(within(t, time.Minute), message("m1", "{}"), nil))
-		_, err = s.ScheduleMessages(within(t, time.Minute), []*azservicebus.Message{message("m2", "{}")}, time.Now().Add(time.Hour), nil)
+
+		_, err = s.ScheduleMessages(within(t, time.Minute), []*azservicebus.Message{message("m2", "{}")},
+			time.Now().Add(time.Hour), nil)
 		require.NoError(t, err)
 		require.Len(t, take(t, receiverOf(t, listener, nil), 1), 1)
 		_, err = receiverOf(t, sender, nil).ReceiveMessages(within(t, time.Minute), 1, nil)
 		requireCode(t, azservicebus.CodeUnauthorizedAccess, err)
 		require.ErrorContains(t, err, "'Listen' claim(s) are required")
+
 		s, err = listener.NewSender("orders", nil)
 		require.NoError(t, err)
 		err = s.SendMessage(within(t, time.Minute), message("m1", "{}"), nil)
@@ -183,10 +225,13 @@ func TestSetRights_RevokesAndRestores(t *testing.T) {
 		r := w.receiver()
 		m := take(t, r, 1)[0]
 		require.NoError(t, w.SetRights("orders", servicebus.Send))
+
 		synctest.Wait()
 		_, err := r.ReceiveMessages(within(t, time.Minute), 1, nil)
 		requireCode(t, azservicebus.CodeUnauthorizedAccess, err)
-		requireCode(t, azservicebus.CodeUnauthorizedAccess, r.CompleteMessage(within(t, 3*time.Second), &azservicebus.ReceivedMessage{LockToken: m.LockToken}, nil))
+		requireCode(t, azservicebus.CodeUnauthorizedAccess,
+			r.CompleteMessage(within(t, 3*time.Second), &azservicebus.ReceivedMessage{LockToken: m.LockToken}, nil))
+
 		w.send(message("m2", "{}"))
 		require.NoError(t, w.SetRights("orders", servicebus.Manage))
 		require.Equal(t, "m2", take(t, r, 1)[0].MessageID)
@@ -200,6 +245,7 @@ func TestAuth_TokenExpiryDetachesLinks(t *testing.T) {
 		r := receiverOf(t, w.dialString("Endpoint=sb://embedded.example;SharedAccessSignature="+token), nil)
 		_, err := r.ReceiveMessages(within(t, 59*time.Minute), 1, nil)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+
 		_, err = r.ReceiveMessages(within(t, 10*time.Minute), 1, nil)
 		requireCode(t, azservicebus.CodeUnauthorizedAccess, err)
 		require.ErrorContains(t, err, "ExpiredToken")
@@ -213,6 +259,7 @@ func TestAuth_TokenRefreshKeepsLinks(t *testing.T) {
 		r := w.receiver()
 		_, err := r.ReceiveMessages(within(t, 3*time.Hour), 1, nil)
 		require.ErrorIs(t, err, context.DeadlineExceeded, "the SDK refreshes its two-hour tokens")
+
 		n, err := w.Links("orders", servicebus.Receivers)
 		require.NoError(t, err)
 		require.Equal(t, 1, n)

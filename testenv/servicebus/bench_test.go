@@ -47,6 +47,7 @@ func receiveAndComplete(b *testing.B, memory bool) {
 	for left := b.N; left > 0; {
 		ms, err := r.ReceiveMessages(context.Background(), min(left, 64), nil)
 		require.NoError(b, err)
+
 		left -= len(ms)
 		for _, m := range ms {
 			slots <- struct{}{}
@@ -73,6 +74,7 @@ func benchClient(b *testing.B, broker *servicebus.Broker, memory bool) *azservic
 	} else {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(b, err)
+
 		go func() { _ = broker.Serve(context.Background(), l) }()
 		address = l.Addr().String()
 	}
@@ -84,13 +86,20 @@ func benchClient(b *testing.B, broker *servicebus.Broker, memory bool) *azservic
 
 // BenchmarkStore measures storing a message in a queue without receivers.
 func BenchmarkStore(b *testing.B) {
-	broker, err := servicebus.New(servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{{Name: "orders"}}}})
+	broker, err := servicebus.New(servicebus.Options{
+		Config: servicebus.Config{Queues: []servicebus.Queue{{Name: "orders"}}},
+	})
 	require.NoError(b, err)
 	defer broker.Close()
 	var buf []byte
 	for i := range b.N {
-		buf, err = amqp.AppendMessage(buf[:0], amqp.Message{Properties: &amqp.Properties{MessageID: fmt.Sprint(i)}, BodyKind: amqp.BodyData, Data: [][]byte{make([]byte, 100)}})
+		buf, err = amqp.AppendMessage(buf[:0], amqp.Message{
+			Properties: &amqp.Properties{MessageID: fmt.Sprint(i)},
+			BodyKind:   amqp.BodyData,
+			Data:       [][]byte{make([]byte, 100)},
+		})
 		require.NoError(b, err)
+
 		_, err := broker.SendEncoded("orders", buf)
 		require.NoError(b, err)
 	}

@@ -22,7 +22,8 @@ func newSubscription(topic *entity, s Subscription) *entity {
 	cfg.Name = topic.cfg.Name + subscriptionsInfix + s.Name
 	cfg.MaxSize = topic.cfg.MaxSize
 	e := newEntity(topic.broker, kindSubscription, cfg)
-	e.topic, e.accessed = topic, e.created     // Azure counts creation as an access
+	e.topic = topic
+	e.accessed = e.created                     // Azure counts creation as an access
 	e.rules, _ = newRules(s.Rules, time.Now()) // validated by the caller
 	return e
 }

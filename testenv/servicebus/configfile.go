@@ -236,16 +236,16 @@ func (p *configReader) name(o object) string {
 
 // receivable reads the settings common to queues and subscriptions.
 func (p *configReader) receivable(props object) Queue {
-	q := Queue{
+	lockLimits := limits{5 * time.Second, maxLockDuration}
+	return Queue{
 		DeadLetteringOnMessageExpiration: p.flag(props, "DeadLetteringOnMessageExpiration"),
 		DefaultMessageTimeToLive:         p.timeToLive(props),
-		LockDuration:                     p.duration(props, "LockDuration", time.Minute, limits{5 * time.Second, maxLockDuration}),
+		LockDuration:                     p.duration(props, "LockDuration", time.Minute, lockLimits),
 		MaxDeliveryCount:                 p.count(props, "MaxDeliveryCount", 10, 10),
 		RequiresSession:                  p.flag(props, "RequiresSession"),
 		ForwardTo:                        p.text(props, "ForwardTo"),
 		ForwardDeadLetteredMessagesTo:    p.text(props, "ForwardDeadLetteredMessagesTo"),
 	}
-	return q
 }
 
 func (p *configReader) timeToLive(props object) time.Duration {

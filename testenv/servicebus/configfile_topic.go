@@ -10,8 +10,10 @@ func (p *configReader) topic(o object) Topic {
 	props := p.properties(o, "DefaultMessageTimeToLive", "DuplicateDetectionHistoryTimeWindow",
 		"RequiresDuplicateDetection")
 	t := Topic{
-		Name: p.name(o), DefaultMessageTimeToLive: p.timeToLive(props), DuplicateDetectionHistoryTimeWindow: p.window(props),
-		RequiresDuplicateDetection: p.flag(props, "RequiresDuplicateDetection"),
+		Name:                                p.name(o),
+		DefaultMessageTimeToLive:            p.timeToLive(props),
+		DuplicateDetectionHistoryTimeWindow: p.window(props),
+		RequiresDuplicateDetection:          p.flag(props, "RequiresDuplicateDetection"),
 	}
 	list := p.objects(o, "Subscriptions")
 	if len(list) > maxSubscriptions {
@@ -34,7 +36,8 @@ func (p *configReader) subscription(o object) Subscription {
 	props := p.properties(o, "DeadLetteringOnMessageExpiration", "DefaultMessageTimeToLive",
 		"ForwardDeadLetteredMessagesTo", "ForwardTo", "LockDuration", "MaxDeliveryCount", "RequiresSession")
 	s := Subscription{Queue: p.receivable(props)}
-	if s.Name = p.text(o, "Name"); !subscriptionName.MatchString(s.Name) {
+	s.Name = p.text(o, "Name")
+	if !subscriptionName.MatchString(s.Name) {
 		p.errorf(o.at("Name"), "%q: %s", s.Name, subscriptionNameRule)
 	}
 

@@ -26,31 +26,63 @@ func encoded(t *testing.T, m goamqp.Message) []byte {
 func TestMessage_PreservesPropertyTypes(t *testing.T) {
 	bubble(t, servicebus.Options{AcceptAnyProperty: true}, func(t *testing.T, w *env) {
 		properties := map[string]any{
-			"null": nil, "bool": true, "ubyte": uint8(1), "ushort": uint16(2), "uint": uint32(3), "ulong": uint64(math.MaxUint64),
-			"byte": int8(-1), "short": int16(-2), "int": int32(-3), "long": int64(math.MinInt64), "float": float32(1.5), "double": -0.1,
-			"time": time.UnixMilli(1700000000123), "uuid": goamqp.UUID{1, 2, 3}, "binary": []byte{0, 255}, "empty": "", "text": "Grüße",
+			"null":   nil,
+			"bool":   true,
+			"ubyte":  uint8(1),
+			"ushort": uint16(2),
+			"uint":   uint32(3),
+			"ulong":  uint64(math.MaxUint64),
+			"byte":   int8(-1),
+			"short":  int16(-2),
+			"int":    int32(-3),
+			"long":   int64(math.MinInt64),
+			"float":  float32(1.5),
+			"double": -0.1,
+			"time":   time.UnixMilli(1700000000123),
+			"uuid":   goamqp.UUID{1, 2, 3},
+			"binary": []byte{0, 255},
+			"empty":  "",
+			"text":   "Grüße",
 		}
 
-		subject, contentType, correlation, to, replyTo, group, replyGroup := "s", "application/json", "c", "t", "r", "g", "rg"
+		subject, contentType, correlation := "s", "application/json", "c"
+		to, replyTo, group, replyGroup := "t", "r", "g", "rg"
 		w.send(&azservicebus.Message{
-			MessageID: text("m1"), Body: []byte("{}"), ApplicationProperties: properties, Subject: &subject, ContentType: &contentType,
-			CorrelationID: &correlation, To: &to, ReplyTo: &replyTo, SessionID: &group, ReplyToSessionID: &replyGroup, PartitionKey: &group,
+			MessageID:             text("m1"),
+			Body:                  []byte("{}"),
+			ApplicationProperties: properties,
+			Subject:               &subject,
+			ContentType:           &contentType,
+			CorrelationID:         &correlation,
+			To:                    &to,
+			ReplyTo:               &replyTo,
+			SessionID:             &group,
+			ReplyToSessionID:      &replyGroup,
+			PartitionKey:          &group,
 		})
 		r := w.receiver()
 		check := func(m *azservicebus.ReceivedMessage) {
 			t.Helper()
 			require.Equal(t, properties, m.ApplicationProperties)
 			require.Equal(t, []string{subject, contentType, correlation, to, replyTo, group, replyGroup, group},
-				[]string{*m.Subject, *m.ContentType, *m.CorrelationID, *m.To, *m.ReplyTo, *m.SessionID, *m.ReplyToSessionID, *m.PartitionKey})
+				[]string{
+					*m.Subject, *m.ContentType, *m.CorrelationID, *m.To, *m.ReplyTo, *m.SessionID, *m.ReplyToSessionID,
+					*m.PartitionKey,
+				})
 		}
 
 		m := take(t, r, 1)[0]
 		check(m)
-		require.NoError(t, r.AbandonMessage(within(t, time.Minute), m, &azservicebus.AbandonMessageOptions{PropertiesToModify: map[string]any{"int": "new", "more": true}}))
+		require.NoError(t, r.AbandonMessage(within(t, time.Minute), m, &azservicebus.AbandonMessageOptions{
+			PropertiesToModify: map[string]any{"int": "new", "more": true},
+		}))
+
 		properties["int"], properties["more"] = "new", true
 		m = take(t, r, 1)[0]
 		check(m)
-		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), m, &azservicebus.DeadLetterOptions{Reason: text("x")}))
+		require.NoError(t,
+			r.DeadLetterMessage(within(t, time.Minute), m, &azservicebus.DeadLetterOptions{Reason: text("x")}))
+
 		properties["DeadLetterReason"], properties["DeadLetterErrorDescription"] = "x", ""
 		check(take(t, w.deadLetterReceiver(), 1)[0])
 	})
@@ -64,8 +96,12 @@ func TestMessage_PreservesIDTypes(t *testing.T) {
 	for name, id := range ids {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
-				_, err := w.SendEncoded("orders", encoded(t, goamqp.Message{Properties: &goamqp.MessageProperties{MessageID: id}, Data: [][]byte{{1}}}))
+				_, err := w.SendEncoded("orders", encoded(t, goamqp.Message{
+					Properties: &goamqp.MessageProperties{MessageID: id},
+					Data:       [][]byte{{1}},
+				}))
 				require.NoError(t, err)
+
 				m := take(t, w.receiver(), 1)[0]
 				require.Equal(t, id, m.RawAMQPMessage.Properties.MessageID)
 				want, _ := id.(string)
@@ -100,10 +136,16 @@ func TestMessage_PreservesBodyBytes(t *testing.T) {
 				s, err := w.client.NewSender("orders", nil)
 				require.NoError(t, err)
 				annotated := &azservicebus.AMQPAnnotatedMessage{
-					Body:       azservicebus.AMQPAnnotatedMessageBody{Data: body.Data, Value: body.Value, Sequence: body.Sequence},
-					Properties: &azservicebus.AMQPAnnotatedMessageProperties{MessageID: "m1"}, Footer: map[any]any{"f": "v"},
+					Body: azservicebus.AMQPAnnotatedMessageBody{
+						Data:     body.Data,
+						Value:    body.Value,
+						Sequence: body.Sequence,
+					},
+					Properties: &azservicebus.AMQPAnnotatedMessageProperties{MessageID: "m1"},
+					Footer:     map[any]any{"f": "v"},
 				}
 				require.NoError(t, s.SendAMQPAnnotatedMessage(within(t, time.Minute), annotated, nil))
+
 				_, err = w.SendEncoded("orders", encoded(t, body))
 				require.NoError(t, err)
 				r := w.receiver()
@@ -149,8 +191,10 @@ func TestMessage_BrokerAnnotationsWin(t *testing.T) {
 		_, err := w.Send("orders", amqp.Message{
 			Header: &amqp.Header{Durable: true, Priority: new(uint8), DeliveryCount: 5},
 			Annotations: amqp.Map{
-				{Key: amqp.Symbol("x-opt-sequence-number"), Value: "forged"}, {Key: amqp.Symbol("x-opt-partition-key"), Value: nil},
-				{Key: amqp.Symbol("x-opt-locked-until"), Value: int64(3)}, {Key: amqp.Symbol("mine"), Value: int64(4)},
+				{Key: amqp.Symbol("x-opt-sequence-number"), Value: "forged"},
+				{Key: amqp.Symbol("x-opt-partition-key"), Value: nil},
+				{Key: amqp.Symbol("x-opt-locked-until"), Value: int64(3)},
+				{Key: amqp.Symbol("mine"), Value: int64(4)},
 				{Key: amqp.Symbol("x-opt-enqueued-time"), Value: nil},
 			},
 			Properties: &amqp.Properties{MessageID: "m1"},
@@ -175,10 +219,12 @@ func TestSend_UnpacksBatch(t *testing.T) {
 		require.NoError(t, err)
 		life := 10 * time.Second
 		first := message("m1", "1")
-		first.TimeToLive, first.ApplicationProperties = &life, map[string]any{"only": "first"}
+		first.TimeToLive = &life
+		first.ApplicationProperties = map[string]any{"only": "first"}
 		require.NoError(t, batch.AddMessage(first, nil))
 		require.NoError(t, batch.AddMessage(message("m2", "2"), nil))
 		require.NoError(t, s.SendMessageBatch(within(t, time.Minute), batch, nil))
+
 		ms := take(t, w.receiver(), 2)
 		require.Equal(t, []string{"m1", "m2"}, []string{ms[0].MessageID, ms[1].MessageID})
 		require.Equal(t, life, *ms[0].TimeToLive)
@@ -193,12 +239,16 @@ func TestSend_RejectsOversizedMessage(t *testing.T) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
 		ctx := within(t, time.Minute)
-		require.ErrorIs(t, s.SendMessage(ctx, message("m1", string(make([]byte, 10_000))), nil), azservicebus.ErrMessageTooLarge)
+		require.ErrorIs(t, s.SendMessage(ctx, message("m1", string(make([]byte, 10_000))), nil),
+			azservicebus.ErrMessageTooLarge)
 		require.NoError(t, s.SendMessage(ctx, message("m2", string(make([]byte, 9_000))), nil))
+
 		batch, err := s.NewMessageBatch(ctx, nil)
 		require.NoError(t, err)
 		require.NoError(t, batch.AddMessage(message("m3", string(make([]byte, 9_000))), nil))
-		require.ErrorIs(t, batch.AddMessage(message("m4", string(make([]byte, 9_000))), nil), azservicebus.ErrMessageTooLarge)
+		require.ErrorIs(t, batch.AddMessage(message("m4", string(make([]byte, 9_000))), nil),
+			azservicebus.ErrMessageTooLarge)
+
 		_, err = w.SendEncoded("orders", encoded(t, goamqp.Message{Data: [][]byte{make([]byte, 10_000)}}))
 		require.ErrorContains(t, err, "10000")
 		require.Equal(t, 1, w.counts().Total())
@@ -212,15 +262,20 @@ func TestProperties_EnforcesSizeLimit(t *testing.T) {
 		m := message("m1", "{}")
 		m.ApplicationProperties = map[string]any{"p": string(make([]byte, 65<<10))}
 		require.ErrorIs(t, s.SendMessage(within(t, time.Minute), m, nil), azservicebus.ErrMessageTooLarge)
+
 		m.ApplicationProperties = map[string]any{"p": string(make([]byte, 63<<10))}
 		require.NoError(t, s.SendMessage(within(t, time.Minute), m, nil))
 		r := w.receiver()
 		got := take(t, r, 1)[0]
-		err = r.DeadLetterMessage(within(t, 2*time.Second), got, &azservicebus.DeadLetterOptions{ErrorDescription: text(string(make([]byte, 2000)))})
+		err = r.DeadLetterMessage(within(t, 2*time.Second), got, &azservicebus.DeadLetterOptions{
+			ErrorDescription: text(string(make([]byte, 2000))),
+		})
 		require.Error(t, err)
 		require.Equal(t, 1, w.counts().Locked, "a rejected settlement keeps the lock")
+
 		again := &azservicebus.ReceivedMessage{LockToken: got.LockToken}
-		require.NoError(t, r.DeadLetterMessage(within(t, 2*time.Second), again, &azservicebus.DeadLetterOptions{Reason: text("bare")}))
+		require.NoError(t,
+			r.DeadLetterMessage(within(t, 2*time.Second), again, &azservicebus.DeadLetterOptions{Reason: text("bare")}))
 	})
 }
 
@@ -229,6 +284,7 @@ func TestQuota_IncludesDeadLetters(t *testing.T) {
 		w.send(message("m1", string(make([]byte, 15_000))))
 		r := w.receiver()
 		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), take(t, r, 1)[0], nil))
+
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
 		err = s.SendMessage(within(t, time.Minute), message("m2", string(make([]byte, 10_000))), nil)
@@ -236,6 +292,7 @@ func TestQuota_IncludesDeadLetters(t *testing.T) {
 		require.ErrorAs(t, err, &e)
 		require.Equal(t, goamqp.ErrCondResourceLimitExceeded, e.Condition)
 		require.Contains(t, e.Description, "QuotaExceeded")
+
 		d := w.deadLetterReceiver()
 		require.NoError(t, d.CompleteMessage(within(t, time.Minute), take(t, d, 1)[0], nil))
 		require.NoError(t, s.SendMessage(within(t, time.Minute), message("m2", string(make([]byte, 10_000))), nil))
@@ -253,6 +310,7 @@ func TestSendEncoded_RejectsInvalidInput(t *testing.T) {
 	require.ErrorContains(t, err, "nowhere")
 	_, err = b.SendEncoded(dlq, nil)
 	require.ErrorContains(t, err, "Cannot send")
+
 	_, err = b.Send("orders", amqp.Message{BodyKind: amqp.BodyValue, Value: 1})
 	require.ErrorContains(t, err, "not an AMQP value")
 	_, err = b.SendEncoded("orders", nil)

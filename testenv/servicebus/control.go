@@ -19,7 +19,8 @@ func (b *Broker) SetStatus(queue string, st Status) error {
 	e.mu.Lock()
 	e.status = st
 	e.mu.Unlock()
-	for _, l := range b.linksOf(e, func(l *amqp.Link, n *node) bool { return e.open(n.kind, l.PeerReceives()) != nil }) {
+	forbidden := func(l *amqp.Link, n *node) bool { return e.open(n.kind, l.PeerReceives()) != nil }
+	for _, l := range b.linksOf(e, forbidden) {
 		l.Detach(e.disabledError())
 	}
 
@@ -181,7 +182,9 @@ func (b *Broker) GrantCredit(queue string, n int) error {
 	if err != nil {
 		return err
 	}
-	for _, l := range b.linksOf(s.entity, func(l *amqp.Link, n *node) bool { return n.kind == nodeEntity && !l.PeerReceives() }) {
+
+	isSender := func(l *amqp.Link, n *node) bool { return n.kind == nodeEntity && !l.PeerReceives() }
+	for _, l := range b.linksOf(s.entity, isSender) {
 		l.Grant(uint32(max(0, n)))
 	}
 	return nil

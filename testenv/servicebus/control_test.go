@@ -39,11 +39,13 @@ func TestSetStatus_DisablesAndEnables(t *testing.T) {
 				// of one receiver.
 				s, err := w.dial().NewSender("orders", nil)
 				require.NoError(t, err)
+
 				r := w.receiver()
 				ctx := within(t, time.Hour)
 				require.NoError(t, s.SendMessage(ctx, message("m1", "{}"), nil))
 				held := take(t, r, 1)[0]
 				require.NoError(t, w.SetStatus("orders", tt.status))
+
 				synctest.Wait()
 				_, err = w.Send("orders", amqp.Message{})
 				require.Equal(t, tt.sends, err == nil)
@@ -76,12 +78,14 @@ func TestDetach_ReceiverReattaches(t *testing.T) {
 				r := w.receiver()
 				_, err := r.ReceiveMessages(within(t, time.Second), 1, nil)
 				require.ErrorIs(t, err, context.DeadlineExceeded)
+
 				n, err := w.Detach("orders", servicebus.Receivers, condition)
 				require.NoError(t, err)
 				require.Equal(t, 1, n)
 				ms, err := r.ReceiveMessages(within(t, time.Second), 1, nil)
 				require.NoError(t, err)
 				require.Empty(t, ms, "the SDK reattaches without reporting an error")
+
 				w.send(message("m1", "{}"))
 				require.Len(t, take(t, r, 1), 1)
 			})
@@ -96,6 +100,7 @@ func TestDetach_ServerBusyWedgesSDK(t *testing.T) {
 	for n := 0; n == 0; { // until the link is attached
 		_, err := r.ReceiveMessages(within(t, 50*time.Millisecond), 1, nil)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+
 		n, err = w.Detach("orders", servicebus.Receivers, "com.microsoft:server-busy")
 		require.NoError(t, err)
 	}
@@ -116,12 +121,14 @@ func TestDetach_SenderAndManagementLinks(t *testing.T) {
 		s, err := w.client.NewSender("orders", nil)
 		require.NoError(t, err)
 		require.NoError(t, s.SendMessage(within(t, time.Minute), message("m1", "{}"), nil))
+
 		r := w.receiver()
 		m := take(t, r, 1)[0]
 		for kind, want := range map[servicebus.LinkKind]int{servicebus.Senders: 1, servicebus.ManagementLinks: 4} {
 			n, err := w.Links("orders", kind)
 			require.NoError(t, err)
 			require.Equal(t, want, n)
+
 			n, err = w.Detach("orders", kind, "amqp:link:detach-forced")
 			require.NoError(t, err)
 			require.Equal(t, want, n)
@@ -135,9 +142,11 @@ func TestDetach_SenderAndManagementLinks(t *testing.T) {
 
 func TestLock_SurvivesConnectionLoss(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *env){
-		"closed":        func(_ *testing.T, w *env) { w.CloseConnections("amqp:connection:forced") },
-		"dropped":       func(_ *testing.T, w *env) { w.DropConnections() },
-		"session ended": func(t *testing.T, w *env) { require.NoError(t, w.EndSessions("orders", "amqp:internal-error")) },
+		"closed":  func(_ *testing.T, w *env) { w.CloseConnections("amqp:connection:forced") },
+		"dropped": func(_ *testing.T, w *env) { w.DropConnections() },
+		"session ended": func(t *testing.T, w *env) {
+			require.NoError(t, w.EndSessions("orders", "amqp:internal-error"))
+		},
 	} {
 		for _, transport := range []string{"in memory", "over a socket"} {
 			t.Run(name+" "+transport, func(t *testing.T) {
@@ -153,10 +162,12 @@ func TestLock_SurvivesConnectionLoss(t *testing.T) {
 				m := take(t, r, 1)[0]
 				end(t, w)
 				require.Equal(t, 1, w.counts().Locked, "the lock outlives the connection")
+
 				w.send(message("m2", "{}"))
 				ms := take(t, r, 1)
 				require.Equal(t, "m2", ms[0].MessageID)
-				require.NoError(t, r.CompleteMessage(within(t, time.Minute), &azservicebus.ReceivedMessage{LockToken: m.LockToken}, nil))
+				require.NoError(t, r.CompleteMessage(within(t, time.Minute),
+					&azservicebus.ReceivedMessage{LockToken: m.LockToken}, nil))
 			})
 		}
 	}
@@ -189,6 +200,7 @@ func TestSetMute_WithholdsFrames(t *testing.T) {
 			r := w.receiver()
 			_, err := r.ReceiveMessages(within(t, time.Second), 1, nil)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
+
 			w.SetMute(amqp.MuteAll)
 			begin := time.Now()
 			ms, err := r.ReceiveMessages(within(t, 10*time.Minute), 1, nil)
@@ -222,6 +234,7 @@ func TestLink_DetachesWhenIdle(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		require.Zero(t, links())
+
 		w.send(message("m2", "{}"))
 		require.Len(t, take(t, r, 1), 1)
 	})
@@ -271,6 +284,7 @@ func TestMessages_ReturnsSnapshots(t *testing.T) {
 		r := w.receiver()
 		m := take(t, r, 1)[0]
 		require.NoError(t, r.AbandonMessage(within(t, time.Minute), m, nil))
+
 		m = take(t, r, 1)[0]
 		all, err := w.Messages("ORDERS")
 		require.NoError(t, err)
@@ -302,6 +316,7 @@ func TestHandler_HealthAndCounts(t *testing.T) {
 	require.NoError(t, json.Unmarshal(get("/queues").Body.Bytes(), &counts))
 	require.Equal(t, 1, counts["orders"].Active)
 	require.Equal(t, http.StatusNotFound, get("/other").Code)
+
 	w.Close()
 	require.Equal(t, http.StatusServiceUnavailable, get("/health").Code)
 }
@@ -316,6 +331,7 @@ func TestClose_RejectsNewConnections(t *testing.T) {
 	_, err := w.Dial(context.Background())
 	require.ErrorIs(t, err, servicebus.ErrClosed)
 	require.ErrorIs(t, w.Serve(context.Background(), nil), servicebus.ErrClosed)
+
 	cancelled, cancel := context.WithCancel(context.Background())
 	cancel()
 	_, err = w.Dial(cancelled)

@@ -22,7 +22,8 @@ func parseDuration(s string) (time.Duration, error) {
 		if err != nil {
 			return 0, fmt.Errorf("%q is not an ISO 8601 duration such as PT1M: %w", s, err)
 		}
-		if total += d; total < 0 {
+		total += d
+		if total < 0 {
 			return 0, fmt.Errorf("%q is too long", s)
 		}
 	}

@@ -30,20 +30,60 @@ func TestFault_Settlement(t *testing.T) {
 		"silence after":  {fault.On(history.Complete).After(fault.Action{Kind: fault.Silence}), true, deadline},
 		"drop before":    {fault.On(history.Complete).Before(fault.DropReply()), false, deadline},
 		"drop after":     {fault.On(history.Complete).After(fault.DropReply()), true, deadline},
-		"rejected before": {fault.On(history.Complete).Before(fault.Reject("amqp:not-allowed")), false, func(t *testing.T, err error) {
-			requireCondition(t, "amqp:not-allowed", err)
-		}},
-		"rejected after": {fault.On(history.Complete).After(fault.Reject("com.microsoft:message-lock-lost")), true, func(t *testing.T, err error) {
-			requireCode(t, azservicebus.CodeLockLost, err)
-		}},
-		"session ended after":      {fault.On(history.Complete).After(fault.Action{Kind: fault.EndSession}), true, deadline},
-		"connection closed":        {fault.On(history.Complete).After(fault.Action{Kind: fault.CloseConnection}), true, deadline},
-		"garbage":                  {fault.On(history.Complete).Before(fault.Action{Kind: fault.Garble}), false, deadline},
-		"detached before":          {fault.On(history.Complete).Before(fault.DetachLink("amqp:link:detach-forced")), true, func(t *testing.T, err error) { require.NoError(t, err) }},
-		"detached after":           {fault.On(history.Complete).After(fault.DetachLink("amqp:link:detach-forced")), true, func(t *testing.T, err error) { requireCode(t, azservicebus.CodeLockLost, err) }},
-		"only a delay":             {fault.On(history.Complete).After(fault.Wait(time.Second)), true, func(t *testing.T, err error) { require.NoError(t, err) }},
-		"for another message":      {fault.On(history.Complete).Key("m2").Before(fault.DropReply()), true, func(t *testing.T, err error) { require.NoError(t, err) }},
-		"third matching operation": {fault.On("servicebus.*").Key("m1").Nth(3).Before(fault.DropReply()), false, deadline},
+		"rejected before": {
+			fault.On(history.Complete).Before(fault.Reject("amqp:not-allowed")),
+			false,
+			func(t *testing.T, err error) {
+				requireCondition(t, "amqp:not-allowed", err)
+			},
+		},
+		"rejected after": {
+			fault.On(history.Complete).After(fault.Reject("com.microsoft:message-lock-lost")),
+			true,
+			func(t *testing.T, err error) {
+				requireCode(t, azservicebus.CodeLockLost, err)
+			},
+		},
+		"session ended after": {
+			fault.On(history.Complete).After(fault.Action{Kind: fault.EndSession}),
+			true,
+			deadline,
+		},
+		"connection closed": {
+			fault.On(history.Complete).After(fault.Action{Kind: fault.CloseConnection}),
+			true,
+			deadline,
+		},
+		"garbage": {
+			fault.On(history.Complete).Before(fault.Action{Kind: fault.Garble}),
+			false,
+			deadline,
+		},
+		"detached before": {
+			fault.On(history.Complete).Before(fault.DetachLink("amqp:link:detach-forced")),
+			true,
+			func(t *testing.T, err error) { require.NoError(t, err) },
+		},
+		"detached after": {
+			fault.On(history.Complete).After(fault.DetachLink("amqp:link:detach-forced")),
+			true,
+			func(t *testing.T, err error) { requireCode(t, azservicebus.CodeLockLost, err) },
+		},
+		"only a delay": {
+			fault.On(history.Complete).After(fault.Wait(time.Second)),
+			true,
+			func(t *testing.T, err error) { require.NoError(t, err) },
+		},
+		"for another message": {
+			fault.On(history.Complete).Key("m2").Before(fault.DropReply()),
+			true,
+			func(t *testing.T, err error) { require.NoError(t, err) },
+		},
+		"third matching operation": {
+			fault.On("servicebus.*").Key("m1").Nth(3).Before(fault.DropReply()),
+			false,
+			deadline,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, faulty(tt.rule), func(t *testing.T, w *env) {
@@ -67,13 +107,22 @@ func TestFault_Send(t *testing.T) {
 	}{
 		"lost response duplicates the message": {fault.On(history.Send).After(fault.DropReply()), 2, ""},
 		"lost request is retried once":         {fault.On(history.Send).Before(fault.DropReply()), 1, ""},
-		"throttling is retried":                {fault.On(history.Send).Before(fault.Reject("com.microsoft:server-busy")), 1, ""},
-		"full queue is not retried":            {fault.On(history.Send).Before(fault.Reject("amqp:resource-limit-exceeded")), 0, "resource-limit-exceeded"},
+		"throttling is retried": {
+			fault.On(history.Send).Before(fault.Reject("com.microsoft:server-busy")),
+			1,
+			"",
+		},
+		"full queue is not retried": {
+			fault.On(history.Send).Before(fault.Reject("amqp:resource-limit-exceeded")),
+			0,
+			"resource-limit-exceeded",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, faulty(tt.rule), func(t *testing.T, w *env) {
 				s, err := w.client.NewSender("orders", nil)
 				require.NoError(t, err)
+
 				err = s.SendMessage(within(t, time.Hour), message("m1", "{}"), nil)
 				if tt.fails != "" {
 					require.ErrorContains(t, err, tt.fails)
@@ -103,6 +152,7 @@ func TestFault_Delivery(t *testing.T) {
 				r := w.raw().receive("orders", -1)
 				synctest.Wait()
 				require.NoError(t, r.IssueCredit(1))
+
 				w.send(message("m1", "{}"))
 				synctest.Wait()
 				require.Equal(t, []int{tt.active, tt.locked}, []int{w.counts().Active, w.counts().Locked})
@@ -135,6 +185,7 @@ func TestFault_MessageExpiresDuringDelay(t *testing.T) {
 		_, err := r.ReceiveMessages(within(t, time.Minute), 1, nil)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, history.Expired, w.ops()[len(w.ops())-1])
+
 		w.send(message("m2", "{}"))
 		require.Equal(t, "m2", take(t, r, 1)[0].MessageID, "the credit was returned")
 	})
@@ -152,21 +203,49 @@ func TestFault_ManagementRequests(t *testing.T) {
 		request func(*env, *azservicebus.Receiver, *azservicebus.ReceivedMessage) error
 		want    func(*testing.T, error)
 	}{
-		"renewal returns 410":      {fault.On(history.Renew).Before(fault.Action{Kind: fault.Refuse, Status: 410}), renew, func(t *testing.T, err error) { requireCode(t, azservicebus.CodeLockLost, err) }},
-		"renewal returns 503 once": {fault.On(history.Renew).Before(fault.Action{Kind: fault.Refuse, Status: 503}), renew, func(t *testing.T, err error) { require.NoError(t, err) }},
-		"renewal always returns 503": {fault.On(history.Renew).Always().Before(fault.Action{Kind: fault.Refuse, Status: 503}), renew, func(t *testing.T, err error) {
-			require.ErrorContains(t, err, "503")
-		}},
-		"renewal gets no response": {fault.On(history.Renew).Before(fault.Action{Kind: fault.Silence}), renew, deadline},
-		"applied completion returns 410": {fault.On(history.Complete).After(fault.Action{Kind: fault.Refuse, Status: 410}), complete, func(t *testing.T, err error) {
-			requireCode(t, azservicebus.CodeLockLost, err)
-		}},
-		"completion returns an error condition": {fault.On(history.Complete).Before(fault.Reject("com.microsoft:message-lock-lost")), complete, func(t *testing.T, err error) {
-			requireCode(t, azservicebus.CodeLockLost, err)
-		}},
-		"retry after a lost response": {fault.On(history.Complete).After(fault.DropReply()), complete, func(t *testing.T, err error) {
-			requireCode(t, azservicebus.CodeLockLost, err)
-		}},
+		"renewal returns 410": {
+			fault.On(history.Renew).Before(fault.Action{Kind: fault.Refuse, Status: 410}),
+			renew,
+			func(t *testing.T, err error) { requireCode(t, azservicebus.CodeLockLost, err) },
+		},
+		"renewal returns 503 once": {
+			fault.On(history.Renew).Before(fault.Action{Kind: fault.Refuse, Status: 503}),
+			renew,
+			func(t *testing.T, err error) { require.NoError(t, err) },
+		},
+		"renewal always returns 503": {
+			fault.On(history.Renew).Always().Before(fault.Action{Kind: fault.Refuse, Status: 503}),
+			renew,
+			func(t *testing.T, err error) {
+				require.ErrorContains(t, err, "503")
+			},
+		},
+		"renewal gets no response": {
+			fault.On(history.Renew).Before(fault.Action{Kind: fault.Silence}),
+			renew,
+			deadline,
+		},
+		"applied completion returns 410": {
+			fault.On(history.Complete).After(fault.Action{Kind: fault.Refuse, Status: 410}),
+			complete,
+			func(t *testing.T, err error) {
+				requireCode(t, azservicebus.CodeLockLost, err)
+			},
+		},
+		"completion returns an error condition": {
+			fault.On(history.Complete).Before(fault.Reject("com.microsoft:message-lock-lost")),
+			complete,
+			func(t *testing.T, err error) {
+				requireCode(t, azservicebus.CodeLockLost, err)
+			},
+		},
+		"retry after a lost response": {
+			fault.On(history.Complete).After(fault.DropReply()),
+			complete,
+			func(t *testing.T, err error) {
+				requireCode(t, azservicebus.CodeLockLost, err)
+			},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, faulty(tt.rule), func(t *testing.T, w *env) {
@@ -180,8 +259,10 @@ func TestFault_ManagementRequests(t *testing.T) {
 
 func TestFault_OtherOperations(t *testing.T) {
 	refuse := fault.Action{Kind: fault.Refuse, Status: 401}
-	o := faulty(fault.On(history.Peek).Before(refuse), fault.On(history.Schedule).Before(refuse), fault.On(history.ReceiveDeferred).Before(refuse),
-		fault.On(history.CancelScheduled).Before(refuse), fault.On(history.Defer).Before(fault.Reject("amqp:not-allowed")), fault.On(history.Abandon).Before(fault.Reject("amqp:not-allowed")),
+	o := faulty(fault.On(history.Peek).Before(refuse), fault.On(history.Schedule).Before(refuse),
+		fault.On(history.ReceiveDeferred).Before(refuse),
+		fault.On(history.CancelScheduled).Before(refuse), fault.On(history.Defer).Before(fault.Reject(
+			"amqp:not-allowed")), fault.On(history.Abandon).Before(fault.Reject("amqp:not-allowed")),
 		fault.On(history.DeadLetter).Before(fault.Reject("amqp:not-allowed")))
 	bubble(t, o, func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
@@ -191,6 +272,7 @@ func TestFault_OtherOperations(t *testing.T) {
 		token := &azservicebus.ReceivedMessage{LockToken: m.LockToken}
 		_, err := r.PeekMessages(ctx, 1, nil)
 		requireCode(t, azservicebus.CodeUnauthorizedAccess, err)
+
 		_, err = r.ReceiveDeferredMessages(ctx, []int64{1}, nil)
 		requireCode(t, azservicebus.CodeUnauthorizedAccess, err)
 		s, err := w.client.NewSender("orders", nil)
@@ -209,19 +291,27 @@ func TestFault_OtherOperations(t *testing.T) {
 
 func TestFault_ConnectAndAttach(t *testing.T) {
 	for name, rules := range map[string][]*fault.Rule{
-		"connection dropped":         {fault.On(history.Connect).Before(fault.DropReply())},
-		"connection dropped later":   {fault.On(history.Connect).After(fault.DropReply())},
-		"connection closed":          {fault.On(history.Connect).After(fault.Action{Kind: fault.CloseConnection})},
-		"connection slow":            {fault.On(history.Connect).Before(fault.Wait(time.Second))},
-		"token rejected once":        {fault.On(history.PutToken).Before(fault.Action{Kind: fault.Refuse, Status: 500})},
-		"token put, dropped":         {fault.On(history.PutToken).After(fault.DropReply())},
-		"attach rejected as busy":    {fault.On(history.Attach).Key("orders").Before(fault.Reject("com.microsoft:server-busy"))},
+		"connection dropped":       {fault.On(history.Connect).Before(fault.DropReply())},
+		"connection dropped later": {fault.On(history.Connect).After(fault.DropReply())},
+		"connection closed":        {fault.On(history.Connect).After(fault.Action{Kind: fault.CloseConnection})},
+		"connection slow":          {fault.On(history.Connect).Before(fault.Wait(time.Second))},
+		"token rejected once": {
+			fault.On(history.PutToken).Before(fault.Action{Kind: fault.Refuse, Status: 500}),
+		},
+		"token put, dropped": {fault.On(history.PutToken).After(fault.DropReply())},
+		"attach rejected as busy": {
+			fault.On(history.Attach).Key("orders").Before(fault.Reject("com.microsoft:server-busy")),
+		},
 		"attach, connection dropped": {fault.On(history.Attach).Key("orders").Before(fault.DropReply())},
 		"attached, dropped":          {fault.On(history.Attach).Key("orders").After(fault.DropReply())},
-		"attach, session ended":      {fault.On(history.Attach).Key("orders").Before(fault.Action{Kind: fault.EndSession})},
-		"attach slow":                {fault.On(history.Attach).Always().Before(fault.Wait(time.Second))},
-		"attached, then detached":    {fault.On(history.Attach).Key("orders").After(fault.DetachLink("amqp:link:detach-forced"))},
-		"connection garbled":         {fault.On(history.Connect).After(fault.Action{Kind: fault.Garble})},
+		"attach, session ended": {
+			fault.On(history.Attach).Key("orders").Before(fault.Action{Kind: fault.EndSession}),
+		},
+		"attach slow": {fault.On(history.Attach).Always().Before(fault.Wait(time.Second))},
+		"attached, then detached": {
+			fault.On(history.Attach).Key("orders").After(fault.DetachLink("amqp:link:detach-forced")),
+		},
+		"connection garbled": {fault.On(history.Connect).After(fault.Action{Kind: fault.Garble})},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := faulty(rules...)
@@ -296,7 +386,9 @@ func TestFault_DelayedSendsKeepOrder(t *testing.T) {
 		begin := time.Now()
 		var wg sync.WaitGroup
 		for i := range 4 {
-			wg.Go(func() { require.NoError(t, s.SendMessage(within(t, time.Minute), message(fmt.Sprint(i), "{}"), nil)) })
+			wg.Go(func() {
+				require.NoError(t, s.SendMessage(within(t, time.Minute), message(fmt.Sprint(i), "{}"), nil))
+			})
 			synctest.Wait()
 		}
 

@@ -80,7 +80,10 @@ func (s *store) checkNotForwarding() *amqp.Error {
 // topic.
 func (q Queue) forwardProblems(known func(path string) bool) []string {
 	var problems []string
-	for name, target := range map[string]string{"ForwardTo": q.ForwardTo, "ForwardDeadLetteredMessagesTo": q.ForwardDeadLetteredMessagesTo} {
+	for name, target := range map[string]string{
+		"ForwardTo":                     q.ForwardTo,
+		"ForwardDeadLetteredMessagesTo": q.ForwardDeadLetteredMessagesTo,
+	} {
 		if target != "" && !known(forwardPath(target)) {
 			problems = append(problems, fmt.Sprintf("%s: there is no queue or topic %q", name, target))
 		}

@@ -20,14 +20,18 @@ func forwarding(f func(c *servicebus.Config)) servicebus.Options {
 }
 
 func TestForward_SubscriptionToQueue(t *testing.T) {
-	bubble(t, forwarding(func(c *servicebus.Config) { c.Topics[0].Subscriptions[0].ForwardTo = "Orders" }), func(t *testing.T, w *env) {
+	bubble(t, forwarding(func(c *servicebus.Config) {
+		c.Topics[0].Subscriptions[0].ForwardTo = "Orders"
+	}), func(t *testing.T, w *env) {
 		w.send(message("m0", "{}"))
 		w.publish(message("m1", "{}"))
 		require.Zero(t, w.countsOf(billing).Total())
 		require.Equal(t, 1, w.countsOf(audit).Active)
+
 		ms := take(t, w.receiver(), 2)
 		require.Equal(t, []string{"m0", "m1"}, idsOf(ms))
-		require.Equal(t, []int64{2, 1}, []int64{*ms[1].SequenceNumber, *ms[1].EnqueuedSequenceNumber}, "new and original sequence numbers")
+		require.Equal(t, []int64{2, 1}, []int64{*ms[1].SequenceNumber, *ms[1].EnqueuedSequenceNumber},
+			"new and original sequence numbers")
 		_, err := w.subscriber("billing", nil).ReceiveMessages(within(t, time.Minute), 1, nil)
 		require.ErrorContains(t, err, "Cannot create a message receiver on an entity with auto-forwarding enabled")
 		require.Contains(t, w.ops(), history.Forward)
@@ -35,23 +39,29 @@ func TestForward_SubscriptionToQueue(t *testing.T) {
 }
 
 func TestForward_DeadLetters(t *testing.T) {
-	bubble(t, forwarding(func(c *servicebus.Config) { c.Queues[0].ForwardDeadLetteredMessagesTo = "dead" }), func(t *testing.T, w *env) {
+	bubble(t, forwarding(func(c *servicebus.Config) {
+		c.Queues[0].ForwardDeadLetteredMessagesTo = "dead"
+	}), func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		r := w.receiver()
 		require.NoError(t, r.AbandonMessage(within(t, time.Minute), take(t, r, 1)[0], nil))
-		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), take(t, r, 1)[0], &azservicebus.DeadLetterOptions{Reason: text("bad")}))
+		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), take(t, r, 1)[0],
+			&azservicebus.DeadLetterOptions{Reason: text("bad")}))
 		require.Zero(t, w.counts().Total())
+
 		d, err := w.client.NewReceiverForQueue("dead", nil)
 		require.NoError(t, err)
 		m := take(t, d, 1)[0]
-		require.Equal(t, []string{"m1", "bad", "orders"}, []string{m.MessageID, *m.DeadLetterReason, *m.DeadLetterSource})
+		require.Equal(t, []string{"m1", "bad", "orders"},
+			[]string{m.MessageID, *m.DeadLetterReason, *m.DeadLetterSource})
 		require.Equal(t, uint32(1), m.DeliveryCount, "forwarding resets the delivery count")
 	})
 }
 
 func TestForward_LimitsHops(t *testing.T) {
 	bubble(t, forwarding(func(c *servicebus.Config) {
-		c.Queues[0].ForwardTo, c.Queues[1].ForwardTo = "dead", "orders"
+		c.Queues[0].ForwardTo = "dead"
+		c.Queues[1].ForwardTo = "orders"
 	}), func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"))
 		m := take(t, w.deadLetterReceiver(), 1)[0]
@@ -67,6 +77,7 @@ func TestForward_RetriesUnavailableTarget(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.Equal(t, 2, w.counts().Active)
 		require.NoError(t, w.SetStatus("dead", servicebus.Active))
+
 		time.Sleep(10 * time.Second)
 		require.Zero(t, w.counts().Total())
 		require.Equal(t, 2, w.countsOf("dead").Active)
@@ -75,9 +86,11 @@ func TestForward_RetriesUnavailableTarget(t *testing.T) {
 
 func TestForward_WaitingMessageExpires(t *testing.T) {
 	bubble(t, forwarding(func(c *servicebus.Config) {
-		c.Queues[0].ForwardTo, c.Queues[0].DefaultMessageTimeToLive = "dead", 30*time.Second
+		c.Queues[0].ForwardTo = "dead"
+		c.Queues[0].DefaultMessageTimeToLive = 30 * time.Second
 	}), func(t *testing.T, w *env) {
 		require.NoError(t, w.SetStatus("dead", servicebus.Disabled))
+
 		w.send(message("m1", "{}"))
 		time.Sleep(time.Minute)
 		require.Zero(t, w.counts().Total())

@@ -55,10 +55,13 @@ func (w *env) dial() *azservicebus.Client {
 
 func (w *env) dialRetrying(o azservicebus.RetryOptions) *azservicebus.Client {
 	w.t.Helper()
-	c, err := azservicebus.NewClientFromConnectionString(w.ConnectionString("embedded.example"), &azservicebus.ClientOptions{
-		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) { return w.Dial(ctx) },
-		RetryOptions:     o,
-	})
+	c, err := azservicebus.NewClientFromConnectionString(w.ConnectionString("embedded.example"),
+		&azservicebus.ClientOptions{
+			NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+				return w.Dial(ctx)
+			},
+			RetryOptions: o,
+		})
 	require.NoError(w.t, err)
 	w.t.Cleanup(func() { _ = c.Close(context.Background()) })
 	return c
@@ -130,7 +133,9 @@ func receiverOf(t *testing.T, c *azservicebus.Client, o *azservicebus.ReceiverOp
 
 // receiving is a receiver of a queue, a subscription or a session.
 type receiving interface {
-	ReceiveMessages(ctx context.Context, maxMessages int, o *azservicebus.ReceiveMessagesOptions) ([]*azservicebus.ReceivedMessage, error)
+	ReceiveMessages(
+		ctx context.Context, maxMessages int, o *azservicebus.ReceiveMessagesOptions,
+	) ([]*azservicebus.ReceivedMessage, error)
 }
 
 // take receives exactly n messages.

@@ -13,7 +13,10 @@ import (
 func TestIndexAndHeap_MatchModel(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var x index
-	h := heap[*message]{less: func(a, b *message) bool { return a.seq < b.seq }, at: func(m *message) *int { return &m.readyIndex }}
+	h := heap[*message]{
+		less: func(a, b *message) bool { return a.seq < b.seq },
+		at:   func(m *message) *int { return &m.readyIndex },
+	}
 	var model []*message
 	used := map[int64]bool{}
 	for range 20_000 {
@@ -33,6 +36,7 @@ func TestIndexAndHeap_MatchModel(t *testing.T) {
 			m := model[rng.IntN(len(model))]
 			x.remove(m)
 			require.Nil(t, x.get(m.seq))
+
 			x.add(m)
 		default:
 			i := rng.IntN(len(model))
@@ -60,6 +64,7 @@ func TestIndexAndHeap_MatchModel(t *testing.T) {
 	x.each(middle.seq, func(m *message) bool { require.Same(t, middle, m); return false })
 	for len(model) > 0 {
 		require.Same(t, model[0], h.first())
+
 		h.remove(h.first())
 		x.remove(model[0])
 		model = model[1:]
@@ -80,7 +85,8 @@ func FuzzVerifySAS(f *testing.F) {
 	f.Add("SharedAccessSignature sr=a&sig=b&se=99999999999&skn=k", "amqp://a/q")
 	f.Add("SharedAccessSignature sr=%zz&sig=%zz&se=1&skn=k", "")
 	f.Fuzz(func(t *testing.T, token, audience string) {
-		rights, _, problem := verifySAS(token, audience, []Key{{Name: "k", Secret: "s3cret", Rights: Manage}}, time.Unix(1000, 0))
+		rights, _, problem := verifySAS(token, audience, []Key{{Name: "k", Secret: "s3cret", Rights: Manage}},
+			time.Unix(1000, 0))
 		require.Zero(t, rights, "a fuzzed signature must not verify")
 		require.NotEmpty(t, problem)
 		require.NotContains(t, problem, "s3cret")

@@ -125,7 +125,8 @@ func (m *message) snapshot() Snapshot {
 		Encoded:       m.encodeTo(nil, false),
 	}
 	if m.locked {
-		s.LockedUntil, s.LockToken = m.lockedUntil, m.token
+		s.LockedUntil = m.lockedUntil
+		s.LockToken = m.token
 	}
 	s.Message, s.Problem = amqp.DecodeMessage(s.Encoded)
 	s.DeadLetterReason = text(s.Message.ApplicationProperties, "DeadLetterReason")

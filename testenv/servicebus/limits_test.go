@@ -24,6 +24,7 @@ func TestSend_RejectsUnsupportedProperties(t *testing.T) {
 			w := start(t, servicebus.Options{})
 			sender, err := w.dial().NewSender("orders", nil)
 			require.NoError(t, err)
+
 			m := &azservicebus.Message{ApplicationProperties: map[string]any{name: value}}
 
 			require.Error(t, sender.SendMessage(t.Context(), m, nil), name)

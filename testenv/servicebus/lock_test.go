@@ -22,6 +22,7 @@ func TestLock_ExpiryCountsDelivery(t *testing.T) {
 		require.Equal(t, uint32(1), first.DeliveryCount)
 		require.Equal(t, time.Now().Add(time.Minute).UTC(), first.LockedUntil.UTC())
 		require.Equal(t, servicebus.Counts{Locked: 1, Bytes: w.counts().Bytes}, w.counts())
+
 		time.Sleep(59 * time.Second)
 		require.Equal(t, 1, w.counts().Locked)
 		time.Sleep(time.Second)
@@ -40,7 +41,8 @@ func TestLock_ExpiryCountsDelivery(t *testing.T) {
 		require.Equal(t, 1, w.counts().Locked, "the new lock must hold")
 		require.NoError(t, r.CompleteMessage(within(t, 3*time.Second), second, nil))
 		require.Zero(t, w.counts())
-		require.Equal(t, []string{history.Send, history.Lock, history.LockExpired, history.Lock, history.Complete}, w.ops())
+		require.Equal(t, []string{history.Send, history.Lock, history.LockExpired, history.Lock, history.Complete},
+			w.ops())
 	})
 }
 
@@ -54,7 +56,8 @@ func TestSettle_FailsAfterExpiry(t *testing.T) {
 				time.Sleep(time.Minute)
 				requireCode(t, azservicebus.CodeLockLost, settle(within(t, 3*time.Second), r, m))
 				require.Equal(t, 1, w.counts().Active)
-				requireCode(t, azservicebus.CodeLockLost, settle(within(t, 3*time.Second), r, &azservicebus.ReceivedMessage{LockToken: m.LockToken}))
+				requireCode(t, azservicebus.CodeLockLost,
+					settle(within(t, 3*time.Second), r, &azservicebus.ReceivedMessage{LockToken: m.LockToken}))
 			})
 		})
 	}
@@ -93,32 +96,41 @@ func TestSettle_WorksFromAnyLink(t *testing.T) {
 		"dead-letter": {servicebus.Counts{DeadLettered: 1}, history.DeadLetter},
 	}
 
-	ways := map[string]func(t *testing.T, w *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage){
-		"on its own link": func(_ *testing.T, _ *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage) {
+	type (
+		receiver = azservicebus.Receiver
+		received = azservicebus.ReceivedMessage
+	)
+	ways := map[string]func(t *testing.T, w *env, r *receiver, m *received) (*receiver, *received){
+		"on its own link": func(_ *testing.T, _ *env, r *receiver, m *received) (*receiver, *received) {
 			return r, m
 		},
-		"by lock token": func(_ *testing.T, _ *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage) {
-			return r, &azservicebus.ReceivedMessage{LockToken: m.LockToken}
+		"by lock token": func(_ *testing.T, _ *env, r *receiver, m *received) (*receiver, *received) {
+			return r, &received{LockToken: m.LockToken}
 		},
-		"by lock token from another connection": func(t *testing.T, w *env, _ *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage) {
-			return receiverOf(t, w.dial(), nil), &azservicebus.ReceivedMessage{LockToken: m.LockToken}
+		"by lock token from another connection": func(
+			t *testing.T, w *env, _ *receiver, m *received,
+		) (*receiver, *received) {
+			return receiverOf(t, w.dial(), nil), &received{LockToken: m.LockToken}
 		},
-		"after the receiver was closed": func(t *testing.T, w *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage) {
+		"after the receiver was closed": func(t *testing.T, w *env, r *receiver, m *received) (*receiver, *received) {
 			require.NoError(t, r.Close(within(t, time.Minute)))
 			return receiverOf(t, w.dial(), nil), m
 		},
-		"after the link was detached": func(t *testing.T, w *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage) {
+		"after the link was detached": func(t *testing.T, w *env, r *receiver, m *received) (*receiver, *received) {
 			n, err := w.Detach("orders", servicebus.Receivers, "amqp:link:detach-forced")
 			require.NoError(t, err)
 			require.Equal(t, 1, n)
+
 			synctest.Wait()
 			return r, m
 		},
-		"by lock token after the connection was dropped": func(t *testing.T, w *env, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) (*azservicebus.Receiver, *azservicebus.ReceivedMessage) {
+		"by lock token after the connection was dropped": func(
+			t *testing.T, w *env, r *receiver, m *received,
+		) (*receiver, *received) {
 			w.DropConnections()
 			synctest.Wait()
 			require.Zero(t, w.Connections())
-			return r, &azservicebus.ReceivedMessage{LockToken: m.LockToken}
+			return r, &received{LockToken: m.LockToken}
 		},
 	}
 
@@ -130,11 +142,13 @@ func TestSettle_WorksFromAnyLink(t *testing.T) {
 					r := w.receiver()
 					r, m := prepare(t, w, r, take(t, r, 1)[0])
 					require.NoError(t, settle(within(t, time.Minute), r, m))
+
 					got := w.counts()
 					got.Bytes = 0
 					require.Equal(t, want[verb].counts, got)
 					ops := w.ops()
 					require.Equal(t, want[verb].op, ops[len(ops)-1])
+
 					path := "orders"
 					if verb == "dead-letter" {
 						path = dlq
@@ -182,17 +196,22 @@ func TestDelivery_DeadLettersAtMaxCount(t *testing.T) {
 		"by abandoning": func(t *testing.T, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) {
 			require.NoError(t, r.AbandonMessage(within(t, time.Minute), m, nil))
 		},
-		"by letting the lock expire": func(*testing.T, *azservicebus.Receiver, *azservicebus.ReceivedMessage) { time.Sleep(time.Minute) },
+		"by letting the lock expire": func(*testing.T, *azservicebus.Receiver, *azservicebus.ReceivedMessage) {
+			time.Sleep(time.Minute)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := orders()
 			q.MaxDeliveryCount = 3
-			bubble(t, servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{q}}}, func(t *testing.T, w *env) {
+			bubble(t, servicebus.Options{
+				Config: servicebus.Config{Queues: []servicebus.Queue{q}},
+			}, func(t *testing.T, w *env) {
 				w.send(message("m1", "{}"))
 				r := w.receiver()
 				for want := uint32(1); want <= 3; want++ {
 					m := take(t, r, 1)[0]
 					require.Equal(t, want, m.DeliveryCount)
+
 					fail(t, r, m)
 				}
 
@@ -200,7 +219,8 @@ func TestDelivery_DeadLettersAtMaxCount(t *testing.T) {
 				d := w.deadLetterReceiver()
 				m := take(t, d, 1)[0]
 				require.Equal(t, "MaxDeliveryCountExceeded", *m.DeadLetterReason)
-				require.Equal(t, "Message could not be consumed after 3 delivery attempts.", *m.DeadLetterErrorDescription)
+				require.Equal(t, "Message could not be consumed after 3 delivery attempts.",
+					*m.DeadLetterErrorDescription)
 				require.Equal(t, "orders", *m.DeadLetterSource)
 			})
 		})
@@ -213,6 +233,7 @@ func TestRelease_KeepsDeliveryCount(t *testing.T) {
 		// An empty receive leaves credit on the link, so the SDK releases the next message.
 		_, err := r.ReceiveMessages(within(t, time.Second), 5, nil)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+
 		w.send(message("m1", "{}"))
 		synctest.Wait()
 		require.Contains(t, w.ops(), history.Release)
@@ -228,6 +249,7 @@ func TestDeadLetter_HasNoCountOrExpiry(t *testing.T) {
 		r := w.receiver()
 		m := take(t, r, 1)[0]
 		require.NoError(t, r.AbandonMessage(within(t, time.Minute), m, nil))
+
 		m = take(t, r, 1)[0]
 		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), m, nil))
 		d := w.deadLetterReceiver()
@@ -235,6 +257,7 @@ func TestDeadLetter_HasNoCountOrExpiry(t *testing.T) {
 			m = take(t, d, 1)[0]
 			require.Equal(t, uint32(2), m.DeliveryCount)
 			require.NoError(t, d.AbandonMessage(within(t, time.Minute), m, nil))
+
 			m = take(t, d, 1)[0]
 			require.Equal(t, uint32(2), m.DeliveryCount)
 			time.Sleep(time.Minute)
@@ -246,7 +269,8 @@ func TestDeadLetter_HasNoCountOrExpiry(t *testing.T) {
 		require.Empty(t, *m.DeadLetterReason)
 		err := d.DeadLetterMessage(within(t, 3*time.Second), m, nil)
 		require.ErrorContains(t, err, "cannot be dead-lettered again")
-		require.NoError(t, d.CompleteMessage(within(t, 3*time.Second), &azservicebus.ReceivedMessage{LockToken: m.LockToken}, nil))
+		require.NoError(t,
+			d.CompleteMessage(within(t, 3*time.Second), &azservicebus.ReceivedMessage{LockToken: m.LockToken}, nil))
 		require.Zero(t, w.counts())
 	})
 }
@@ -262,12 +286,17 @@ func TestDeadLetter_LimitsAndOverridesReason(t *testing.T) {
 		}
 
 		byToken := func() *azservicebus.ReceivedMessage { return &azservicebus.ReceivedMessage{LockToken: m.LockToken} }
-		err := r.DeadLetterMessage(within(t, 2*time.Second), byToken(), &azservicebus.DeadLetterOptions{ErrorDescription: text(string(long))})
+		err := r.DeadLetterMessage(within(t, 2*time.Second), byToken(), &azservicebus.DeadLetterOptions{
+			ErrorDescription: text(string(long)),
+		})
 		require.Error(t, err)
 		require.Equal(t, 1, w.counts().Locked)
 		require.NoError(t, r.DeadLetterMessage(within(t, time.Minute), byToken(), &azservicebus.DeadLetterOptions{
-			Reason: text("a"), ErrorDescription: text(string(long[:4096])), PropertiesToModify: map[string]any{"DeadLetterReason": "b", "n": int64(1)},
+			Reason:             text("a"),
+			ErrorDescription:   text(string(long[:4096])),
+			PropertiesToModify: map[string]any{"DeadLetterReason": "b", "n": int64(1)},
 		}))
+
 		all, err := w.Messages(dlq)
 		require.NoError(t, err)
 		require.Equal(t, "b", all[0].DeadLetterReason)
@@ -284,12 +313,15 @@ func TestRenew_IsAtomic(t *testing.T) {
 		tokens := []goamqp.UUID{goamqp.UUID(ms[0].LockToken), goamqp.UUID(ms[1].LockToken)}
 		c := w.raw()
 		renew := func() int32 {
-			status, _ := c.call("orders/$management", map[string]any{"operation": "com.microsoft:renew-lock"}, map[string]any{"lock-tokens": tokens})
+			status, _ := c.call("orders/$management", map[string]any{
+				"operation": "com.microsoft:renew-lock",
+			}, map[string]any{"lock-tokens": tokens})
 			return status
 		}
 		time.Sleep(30 * time.Second)
 		require.Equal(t, int32(200), renew())
 		require.NoError(t, r.CompleteMessage(within(t, time.Minute), ms[0], nil))
+
 		time.Sleep(30 * time.Second)
 		require.Equal(t, int32(410), renew())
 		all, err := w.Messages("orders")

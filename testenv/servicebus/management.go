@@ -170,7 +170,8 @@ func (s *store) peek(from int64, count int, f func(*message) bool) [][]byte {
 			return true
 		}
 		b := m.encodeTo(nil, false)
-		if total += len(b); len(found) == count || len(found) > 0 && total > maxPeekBytes {
+		total += len(b)
+		if len(found) == count || len(found) > 0 && total > maxPeekBytes {
 			return false
 		}
 		found = append(found, b)

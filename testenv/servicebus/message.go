@@ -124,7 +124,8 @@ func (m *message) copy() *message {
 	c.home = nil
 	c.session = nil
 	c.locked = false
-	c.alarm, c.readyIndex = alarm{}, 0
+	c.alarm = alarm{}
+	c.readyIndex = 0
 	return &c
 }
 
@@ -198,7 +199,8 @@ func (m *message) applyTTL(now time.Time, limit time.Duration) {
 	if m.ttl != nil && *m.ttl > 0 {
 		ttl = min(ttl, time.Duration(*m.ttl)*time.Millisecond)
 	}
-	m.ttl, m.expires = nil, time.Time{}
+	m.ttl = nil
+	m.expires = time.Time{}
 	if ttl == Forever {
 		return
 	}

@@ -34,6 +34,7 @@ func TestConnection_ClosesWhenIdle(t *testing.T) {
 		defer func() { _ = nc.Close() }()
 		synctest.Wait()
 		require.Equal(t, 1, w.Connections())
+
 		time.Sleep(3 * time.Minute)
 		require.Zero(t, w.Connections())
 	})
@@ -51,6 +52,7 @@ func TestCredit_LimitsAndDrains(t *testing.T) {
 		synctest.Wait()
 		require.Zero(t, w.counts().Locked)
 		require.NoError(t, r.IssueCredit(3))
+
 		synctest.Wait()
 		require.Equal(t, 3, w.counts().Locked)
 		for range 3 {
@@ -72,6 +74,7 @@ func TestCredit_LimitsAndDrains(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, 1, w.counts().Active, "the credit has been drained")
 		require.NoError(t, r.IssueCredit(1))
+
 		_, err = r.Receive(within(t, time.Minute), nil)
 		require.NoError(t, err)
 	})
@@ -99,7 +102,11 @@ func TestDelivery_RespectsSessionWindow(t *testing.T) {
 		const messages = 300
 		body := bytes.Repeat([]byte("x"), 20_000) // forty frames of 512 bytes: the window of 5000 is used up twice
 		for i := range messages {
-			_, err := w.Send("orders", amqp.Message{Properties: &amqp.Properties{MessageID: fmt.Sprint(i)}, BodyKind: amqp.BodyData, Data: [][]byte{body}})
+			_, err := w.Send("orders", amqp.Message{
+				Properties: &amqp.Properties{MessageID: fmt.Sprint(i)},
+				BodyKind:   amqp.BodyData,
+				Data:       [][]byte{body},
+			})
 			require.NoError(t, err)
 		}
 
@@ -130,6 +137,7 @@ func TestDelivery_AppliesBackpressure(t *testing.T) {
 		require.NoError(t, link.IssueCredit(100))
 		synctest.Wait()
 		require.Less(t, w.counts().Locked, 15)
+
 		w.SetMute(amqp.Speaking)
 		for range 100 {
 			m, err := link.Receive(within(t, time.Minute), nil)
@@ -162,6 +170,7 @@ func TestSettle_SupportsEveryOutcome(t *testing.T) {
 		require.NoError(t, r.RejectMessage(ctx, ms[1], &goamqp.Error{Condition: "app:broken", Description: "because"}))
 		require.NoError(t, r.ModifyMessage(ctx, ms[2], &goamqp.ModifyMessageOptions{DeliveryFailed: true}))
 		require.NoError(t, r.ReleaseMessage(ctx, ms[3]))
+
 		dead, err := w.Messages(dlq)
 		require.NoError(t, err)
 		require.Equal(t, []string{"", "app:broken"}, []string{dead[0].DeadLetterReason, dead[1].DeadLetterReason})
@@ -177,8 +186,11 @@ func TestSettle_ModeFirst(t *testing.T) {
 		_, err := w.Send("orders", amqp.Message{})
 		require.NoError(t, err)
 		c := w.raw()
-		r, err := c.session.NewReceiver(within(t, time.Minute), "orders", &goamqp.ReceiverOptions{SettlementMode: goamqp.ReceiverSettleModeFirst.Ptr()})
+		r, err := c.session.NewReceiver(within(t, time.Minute), "orders", &goamqp.ReceiverOptions{
+			SettlementMode: goamqp.ReceiverSettleModeFirst.Ptr(),
+		})
 		require.NoError(t, err)
+
 		m, err := r.Receive(within(t, time.Minute), nil)
 		require.NoError(t, err)
 		require.NoError(t, r.AcceptMessage(within(t, time.Minute), m))
@@ -190,7 +202,9 @@ func TestSettle_ModeFirst(t *testing.T) {
 func TestSend_Presettled(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c := w.raw()
-		s, err := c.session.NewSender(within(t, time.Minute), "orders", &goamqp.SenderOptions{SettlementMode: goamqp.SenderSettleModeSettled.Ptr()})
+		s, err := c.session.NewSender(within(t, time.Minute), "orders", &goamqp.SenderOptions{
+			SettlementMode: goamqp.SenderSettleModeSettled.Ptr(),
+		})
 		require.NoError(t, err)
 		for range 3000 { // more than the credit, so that it has to be renewed
 			require.NoError(t, s.Send(within(t, time.Minute), goamqp.NewMessage([]byte("{}")), nil))
@@ -210,6 +224,7 @@ func TestConnection_ReusesChannelsAndHandles(t *testing.T) {
 			r, err := s.NewReceiver(ctx, "orders", nil)
 			require.NoError(t, err)
 			require.NoError(t, r.Close(ctx))
+
 			_, err = s.NewReceiver(ctx, "nowhere", nil)
 			require.Error(t, err)
 			_, err = s.NewSender(ctx, "orders", nil)
@@ -238,11 +253,14 @@ func TestAttach_RequiresToken(t *testing.T) {
 		w := open(t, servicebus.Options{})
 		nc, err := w.Dial(context.Background())
 		require.NoError(t, err)
-		conn, err := goamqp.NewConn(within(t, time.Minute), nc, &goamqp.ConnOptions{SASLType: goamqp.SASLTypeAnonymous()})
+		conn, err := goamqp.NewConn(within(t, time.Minute), nc, &goamqp.ConnOptions{
+			SASLType: goamqp.SASLTypeAnonymous(),
+		})
 		require.NoError(t, err)
 		defer func() { _ = conn.Close() }()
 		s, err := conn.NewSession(within(t, time.Minute), nil)
 		require.NoError(t, err)
+
 		_, err = s.NewReceiver(within(t, time.Minute), "orders", nil)
 		var e *goamqp.Error
 		require.ErrorAs(t, err, &e)
@@ -259,6 +277,7 @@ func TestSASL_RequiresSupportedMechanism(t *testing.T) {
 				w := open(t, servicebus.Options{})
 				nc, err := w.Dial(context.Background())
 				require.NoError(t, err)
+
 				_, err = goamqp.NewConn(within(t, time.Minute), nc, o)
 				require.Error(t, err)
 				synctest.Wait()

@@ -26,7 +26,8 @@ func (w *env) raw() *rawClient {
 
 func (w *env) rawWith(o *goamqp.ConnOptions) *rawClient {
 	w.t.Helper()
-	o.HostName, o.SASLType = "embedded.example", goamqp.SASLTypeAnonymous()
+	o.HostName = "embedded.example"
+	o.SASLType = goamqp.SASLTypeAnonymous()
 	nc, err := w.Dial(context.Background())
 	require.NoError(w.t, err)
 	ctx := within(w.t, time.Hour)
@@ -35,10 +36,15 @@ func (w *env) rawWith(o *goamqp.ConnOptions) *rawClient {
 	w.t.Cleanup(func() { _ = conn.Close() })
 	s, err := conn.NewSession(ctx, nil)
 	require.NoError(w.t, err)
+
 	c := &rawClient{t: w.t, conn: conn, session: s}
 	status, description := c.request("$cbs", map[string]any{
-		"operation": "put-token", "type": "servicebus.windows.net:sastoken", "name": "amqps://embedded.example/", "expiration": "0",
-	}, sign("amqps://embedded.example/", servicebus.EmulatorKeyName, servicebus.EmulatorKey, time.Now().Add(24*time.Hour)))
+		"operation":  "put-token",
+		"type":       "servicebus.windows.net:sastoken",
+		"name":       "amqps://embedded.example/",
+		"expiration": "0",
+	}, sign("amqps://embedded.example/", servicebus.EmulatorKeyName, servicebus.EmulatorKey,
+		time.Now().Add(24*time.Hour)))
 	require.Equal(w.t, int32(202), status, description)
 	return c
 }
@@ -64,12 +70,17 @@ func (c *rawClient) reply(address string, properties map[string]any, body any) *
 	require.NoError(c.t, err)
 	reply := "any address will do"
 	r, err := c.session.NewReceiver(ctx, address, &goamqp.ReceiverOptions{
-		TargetAddress: reply, SettlementMode: goamqp.ReceiverSettleModeFirst.Ptr(), RequestedSenderSettleMode: goamqp.SenderSettleModeSettled.Ptr(),
+		TargetAddress:             reply,
+		SettlementMode:            goamqp.ReceiverSettleModeFirst.Ptr(),
+		RequestedSenderSettleMode: goamqp.SenderSettleModeSettled.Ptr(),
 	})
 	require.NoError(c.t, err)
 	require.NoError(c.t, s.Send(ctx, &goamqp.Message{
-		Properties: &goamqp.MessageProperties{MessageID: uint64(4711), ReplyTo: &reply}, ApplicationProperties: properties, Value: body,
+		Properties:            &goamqp.MessageProperties{MessageID: uint64(4711), ReplyTo: &reply},
+		ApplicationProperties: properties,
+		Value:                 body,
 	}, nil))
+
 	m, err := r.Receive(ctx, nil)
 	require.NoError(c.t, err)
 	require.Equal(c.t, uint64(4711), m.Properties.CorrelationID)

@@ -39,11 +39,17 @@ func ok(body amqp.Map) reply {
 // failure converts an AMQP error to a management response.
 func failure(err *amqp.Error) reply {
 	status := map[string]int{
-		condLockLost: http.StatusGone, condSessionLockLost: http.StatusGone, condNotFound: http.StatusNotFound, amqp.NotFound: http.StatusNotFound,
-		amqp.UnauthorizedAccess: http.StatusUnauthorized, condServerBusy: http.StatusServiceUnavailable,
-		amqp.ResourceLimitExceeded: http.StatusForbidden, condEntityDisabled: http.StatusForbidden,
-		amqp.InternalError: http.StatusInternalServerError, amqp.NotImplemented: http.StatusNotImplemented,
-		condExists: http.StatusConflict,
+		condLockLost:               http.StatusGone,
+		condSessionLockLost:        http.StatusGone,
+		condNotFound:               http.StatusNotFound,
+		amqp.NotFound:              http.StatusNotFound,
+		amqp.UnauthorizedAccess:    http.StatusUnauthorized,
+		condServerBusy:             http.StatusServiceUnavailable,
+		amqp.ResourceLimitExceeded: http.StatusForbidden,
+		condEntityDisabled:         http.StatusForbidden,
+		amqp.InternalError:         http.StatusInternalServerError,
+		amqp.NotImplemented:        http.StatusNotImplemented,
+		condExists:                 http.StatusConflict,
 	}[err.Condition]
 	if status == 0 {
 		status = http.StatusBadRequest

@@ -35,9 +35,8 @@ func verifySAS(token, audience string, keys []Key, now time.Time) (Rights, time.
 
 	expires := time.Unix(seconds, 0)
 	if !expires.After(now) {
-		return 0, time.Time{}, "ExpiredToken: The token is expired. Expiration time: '" + expires.UTC().
-			Format(time.RFC3339) +
-			"'."
+		at := expires.UTC().Format(time.RFC3339)
+		return 0, time.Time{}, "ExpiredToken: The token is expired. Expiration time: '" + at + "'."
 	}
 
 	sig, err := signatureBytes(fields["sig"])

@@ -20,7 +20,8 @@ func (n *session) recordLocked(op string) {
 
 // lockLocked locks the session for c and completes the attach. It returns false if c has detached.
 func (n *session) lockLocked(c *consumer, now time.Time) bool {
-	n.holder, c.session = c, n
+	n.holder = c
+	c.session = n
 	n.extendLocked(now)
 	n.store.sessions.refreshLocked(n, now)
 	n.store.addConsumerLocked(c)

@@ -62,7 +62,8 @@ func (b *Broker) setSessionState(r *request) (fault.Point, func() reply, *reply)
 			return badRequest("the session state has %d bytes; at most %d are allowed",
 				len(state), b.opts.MaxMessageSize)
 		}
-		n.state, n.updated = nil, now
+		n.state = nil
+		n.updated = now
 		if len(state) > 0 {
 			n.state = append([]byte(nil), state...)
 		}

@@ -93,9 +93,12 @@ func workOnce(w *env, c *azservicebus.Client, rng *rand.Rand) {
 // A session must become available again after any fault.
 func TestSession_RecoversFromFaults(t *testing.T) {
 	for name, rule := range map[string]*fault.Rule{
-		"rejected before":     fault.On(history.Attach).Entity("orders").Before(fault.Reject("com.microsoft:server-busy")),
-		"rejected after":      fault.On(history.Attach).Entity("orders").After(fault.Reject("com.microsoft:server-busy")),
-		"detached after":      fault.On(history.Attach).Entity("orders").After(fault.DetachLink("amqp:link:detach-forced")),
+		"rejected before": fault.On(history.Attach).Entity("orders").Before(fault.Reject(
+			"com.microsoft:server-busy")),
+		"rejected after": fault.On(history.Attach).Entity("orders").After(fault.Reject(
+			"com.microsoft:server-busy")),
+		"detached after": fault.On(history.Attach).Entity("orders").After(fault.DetachLink(
+			"amqp:link:detach-forced")),
 		"dropped before":      fault.On(history.Attach).Entity("orders").Before(fault.DropReply()),
 		"dropped after":       fault.On(history.Attach).Entity("orders").After(fault.DropReply()),
 		"delayed before":      fault.On(history.Attach).Entity("orders").Before(fault.Wait(5 * time.Second)),
@@ -109,8 +112,11 @@ func TestSession_RecoversFromFaults(t *testing.T) {
 			o.Faults = fault.Script(rule)
 			bubble(t, o, func(t *testing.T, w *env) {
 				// Send directly, so the fault rule does not match a sender link.
-				_, err := w.Send("orders", servicebus.Message{Properties: &servicebus.Properties{MessageID: "m1", GroupID: text("a")}})
+				_, err := w.Send("orders", servicebus.Message{
+					Properties: &servicebus.Properties{MessageID: "m1", GroupID: text("a")},
+				})
 				require.NoError(t, err)
+
 				first := w.dial()
 				if r, err := first.AcceptNextSessionForQueue(within(t, 10*time.Second), "orders", nil); err == nil {
 					_ = r.RenewSessionLock(within(t, 10*time.Second), nil)

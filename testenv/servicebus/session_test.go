@@ -19,7 +19,9 @@ import (
 // sessionful returns options with a queue that requires sessions, and whose locks last 30 seconds.
 func sessionful() servicebus.Options {
 	return withQueue(func(q *servicebus.Queue) {
-		q.RequiresSession, q.LockDuration, q.MaxDeliveryCount = true, 30*time.Second, 3
+		q.RequiresSession = true
+		q.LockDuration = 30 * time.Second
+		q.MaxDeliveryCount = 3
 	})
 }
 
@@ -77,6 +79,7 @@ func TestSession_DeliversInOrder(t *testing.T) {
 		require.Equal(t, "b", *ms[0].SessionID)
 		require.Equal(t, 5, w.counts().Active)
 		require.Equal(t, 5, w.counts().Locked)
+
 		for _, m := range ms {
 			require.NoError(t, b.CompleteMessage(within(t, time.Minute), m, nil))
 		}
@@ -97,8 +100,10 @@ func TestSession_RedeliversAbandonedFirst(t *testing.T) {
 			require.NoError(t, r.AbandonMessage(within(t, time.Minute), m, nil))
 		}
 		require.Equal(t, "m2", take(t, r, 1)[0].MessageID, "the first is dead-lettered, and the session goes on")
+
 		d := take(t, w.deadLetterReceiver(), 1)[0]
-		require.Equal(t, []string{"m1", "MaxDeliveryCountExceeded", "a"}, []string{d.MessageID, *d.DeadLetterReason, *d.SessionID})
+		require.Equal(t, []string{"m1", "MaxDeliveryCountExceeded", "a"},
+			[]string{d.MessageID, *d.DeadLetterReason, *d.SessionID})
 	})
 }
 
@@ -132,6 +137,7 @@ func TestAcceptNext_TimesOut(t *testing.T) {
 		_, err := w.client.AcceptNextSessionForQueue(within(t, 10*time.Second), "orders", nil)
 		requireCode(t, azservicebus.CodeTimeout, err)
 		require.InDelta(t, 10, time.Since(begin).Seconds(), 0.2)
+
 		begin = time.Now()
 		_, err = w.client.AcceptNextSessionForQueue(context.Background(), "orders", nil)
 		requireCode(t, azservicebus.CodeTimeout, err)
@@ -173,6 +179,7 @@ func TestAcceptNext_SkipsDisconnectedReceiver(t *testing.T) {
 		synctest.Wait()
 		w.DropConnections()
 		require.Error(t, <-gone)
+
 		w.client = w.dial()
 		w.send(sessionMessage("a", "m1"))
 		require.Equal(t, "a", w.acceptNext().SessionID())
@@ -185,6 +192,7 @@ func TestSession_ExpiryCountsDeliveries(t *testing.T) {
 		r := w.accept("a")
 		ms := take(t, r, 2)
 		require.NoError(t, r.CompleteMessage(within(t, time.Minute), ms[0], nil))
+
 		time.Sleep(31 * time.Second)
 		require.False(t, w.sessions()["a"].Locked)
 		links, err := w.Links("orders", servicebus.Receivers)
@@ -197,8 +205,10 @@ func TestSession_ExpiryCountsDeliveries(t *testing.T) {
 		require.NoError(t, err)
 		again := take(t, other, 2)
 		require.Equal(t, []string{"m2", "m3"}, idsOf(again))
-		require.Equal(t, []uint32{2, 1}, []uint32{again[0].DeliveryCount, again[1].DeliveryCount}, "only delivered messages count")
-		requireCode(t, azservicebus.CodeLockLost, other.CompleteMessage(within(t, time.Minute), &azservicebus.ReceivedMessage{LockToken: ms[1].LockToken}, nil))
+		require.Equal(t, []uint32{2, 1}, []uint32{again[0].DeliveryCount, again[1].DeliveryCount},
+			"only delivered messages count")
+		requireCode(t, azservicebus.CodeLockLost, other.CompleteMessage(within(t, time.Minute),
+			&azservicebus.ReceivedMessage{LockToken: ms[1].LockToken}, nil))
 		require.Contains(t, w.ops(), history.SessionLockExpired)
 	})
 }
@@ -211,7 +221,8 @@ func TestSession_RenewalExtendsMessageLocks(t *testing.T) {
 		for range 5 {
 			time.Sleep(20 * time.Second)
 			require.NoError(t, r.RenewSessionLock(within(t, time.Minute), nil))
-			require.Equal(t, time.Now().Add(30*time.Second).UnixMilli(), w.copiesOf("orders")[0].LockedUntil.UnixMilli(), "message locks are extended too")
+			require.Equal(t, time.Now().Add(30*time.Second).UnixMilli(),
+				w.copiesOf("orders")[0].LockedUntil.UnixMilli(), "message locks are extended too")
 			require.Equal(t, time.Now().Add(30*time.Second).UnixMilli(), r.LockedUntil().UnixMilli())
 		}
 		require.NoError(t, r.CompleteMessage(within(t, time.Minute), m, nil))
@@ -235,6 +246,7 @@ func TestSession_CloseKeepsDeliveryCounts(t *testing.T) {
 				w.send(sessionMessage("a", "m1"), sessionMessage("a", "m2"))
 				r := w.accept("a")
 				require.Len(t, take(t, r, 2), 2)
+
 				leave(w, r)
 				ms := take(t, w.acceptNext(), 2)
 				require.Equal(t, []string{"m1", "m2"}, idsOf(ms))
@@ -263,6 +275,7 @@ func TestSession_StoresState(t *testing.T) {
 		require.Nil(t, state(r))
 		require.NoError(t, r.Close(within(t, time.Minute)))
 		require.Empty(t, w.sessions())
+
 		_, err := w.client.AcceptNextSessionForQueue(within(t, time.Second), "orders", nil)
 		requireCode(t, azservicebus.CodeTimeout, err)
 	})
@@ -279,7 +292,9 @@ func TestSession_RejectsOtherConnections(t *testing.T) {
 			status, _ := c.call("orders/$management", map[string]any{"operation": "com.microsoft:" + op}, body)
 			require.Equal(t, int32(410), status, op)
 		}
-		status, _ := c.call("orders/$management", map[string]any{"operation": "com.microsoft:renew-lock"}, map[string]any{"lock-tokens": []goamqp.UUID{{1}}})
+		status, _ := c.call("orders/$management", map[string]any{
+			"operation": "com.microsoft:renew-lock",
+		}, map[string]any{"lock-tokens": []goamqp.UUID{{1}}})
 		require.Equal(t, int32(400), status, "session messages cannot be renewed individually")
 	})
 }
@@ -290,6 +305,7 @@ func TestSession_List(t *testing.T) {
 		r := w.accept("state")
 		require.NoError(t, r.SetSessionState(within(t, time.Minute), []byte("x"), nil))
 		require.NoError(t, r.Close(within(t, time.Minute)))
+
 		list := func(o *azservicebus.ListSessionsOptions) []string {
 			var all []string
 			p := w.client.NewListSessionsForQueuePager("orders", o)
@@ -315,6 +331,7 @@ func TestSession_DeferredMessage(t *testing.T) {
 		m := take(t, r, 1)[0]
 		require.NoError(t, r.DeferMessage(within(t, time.Minute), m, nil))
 		require.NoError(t, r.Close(within(t, time.Minute)))
+
 		b := w.acceptNext()
 		require.Equal(t, "b", b.SessionID())
 		_, err := w.client.AcceptNextSessionForQueue(within(t, time.Second), "orders", nil)
@@ -322,6 +339,7 @@ func TestSession_DeferredMessage(t *testing.T) {
 		r = w.accept("a")
 		_, err = b.ReceiveDeferredMessages(within(t, time.Minute), []int64{*m.SequenceNumber}, nil)
 		require.Error(t, err, "it belongs to the other session")
+
 		again, err := r.ReceiveDeferredMessages(within(t, time.Minute), []int64{*m.SequenceNumber}, nil)
 		require.NoError(t, err)
 		require.Equal(t, "m1", again[0].MessageID)
@@ -347,10 +365,15 @@ func TestSession_RejectsInvalidUse(t *testing.T) {
 			require.NoError(w.t, err)
 			return s.SendMessage(within(w.t, time.Minute), sessionMessage(string(make([]byte, 129)), "m1"), nil)
 		}, "com.microsoft:argument-out-of-range", "129 characters"},
-		"a receiver without a session": {sessionful(), func(w *env) error {
-			_, err := w.receiver().ReceiveMessages(within(w.t, time.Minute), 1, nil)
-			return err
-		}, goamqp.ErrCondNotAllowed, "It is not possible for an entity that requires sessions to create a non-sessionful message receiver"},
+		"a receiver without a session": {
+			sessionful(),
+			func(w *env) error {
+				_, err := w.receiver().ReceiveMessages(within(w.t, time.Minute), 1, nil)
+				return err
+			},
+			goamqp.ErrCondNotAllowed,
+			"It is not possible for an entity that requires sessions to create a non-sessionful message receiver",
+		},
 		"a session of a queue without sessions": {servicebus.Options{}, func(w *env) error {
 			_, err := w.client.AcceptSessionForQueue(within(w.t, time.Minute), "orders", "a", nil)
 			return err
@@ -377,13 +400,17 @@ func TestSession_AllowsEmptyID(t *testing.T) {
 }
 
 func TestSession_InSubscription(t *testing.T) {
-	bubble(t, events(func(_ *servicebus.Topic, b, _ *servicebus.Subscription) { b.RequiresSession = true }), func(t *testing.T, w *env) {
+	bubble(t, events(func(_ *servicebus.Topic, b, _ *servicebus.Subscription) {
+		b.RequiresSession = true
+	}), func(t *testing.T, w *env) {
 		w.publish(sessionMessage("a", "m1"), message("m2", "{}"), sessionMessage("a", "m3"))
 		r, err := w.client.AcceptNextSessionForSubscription(within(t, time.Minute), "events", "billing", nil)
 		require.NoError(t, err)
 		require.Equal(t, []string{"m1", "m3"}, idsOf(take(t, r, 2)))
 		require.Equal(t, 3, w.countsOf(audit).Active, "the other subscription has no sessions")
-		d := take(t, w.subscriber("billing", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter}), 1)[0]
+
+		d := take(t,
+			w.subscriber("billing", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter}), 1)[0]
 		require.Equal(t, []string{"m2", "Session ID is null."}, []string{d.MessageID, *d.DeadLetterReason})
 	})
 }
@@ -422,6 +449,7 @@ func TestSession_RecordsHistory(t *testing.T) {
 		ms := take(t, r, 2)
 		require.NoError(t, r.CompleteMessage(within(t, time.Minute), ms[0], nil))
 		require.NoError(t, r.Close(within(t, time.Minute)))
+
 		var got []string
 		for _, e := range w.history.Events() {
 			if e.Session == "a" && e.Effect {
@@ -430,8 +458,14 @@ func TestSession_RecordsHistory(t *testing.T) {
 		}
 
 		require.Equal(t, []string{
-			"servicebus.send m1", "servicebus.send m2", "servicebus.accept-session a", "servicebus.lock m1", "servicebus.lock m2",
-			"servicebus.complete m1", "servicebus.release-session a", "servicebus.release m2",
+			"servicebus.send m1",
+			"servicebus.send m2",
+			"servicebus.accept-session a",
+			"servicebus.lock m1",
+			"servicebus.lock m2",
+			"servicebus.complete m1",
+			"servicebus.release-session a",
+			"servicebus.release m2",
 		}, got)
 	})
 }

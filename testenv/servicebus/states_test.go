@@ -16,18 +16,23 @@ import (
 func TestExpiry_DropsOrDeadLetters(t *testing.T) {
 	for name, keep := range map[string]bool{"dropped": false, "dead-lettered": true} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, withQueue(func(q *servicebus.Queue) { q.DeadLetteringOnMessageExpiration = keep }), func(t *testing.T, w *env) {
+			bubble(t, withQueue(func(q *servicebus.Queue) {
+				q.DeadLetteringOnMessageExpiration = keep
+			}), func(t *testing.T, w *env) {
 				short, long := message("short", "{}"), message("long", "{}")
 				ttl, tooLong := 10*time.Second, 48*time.Hour
-				short.TimeToLive, long.TimeToLive = &ttl, &tooLong
+				short.TimeToLive = &ttl
+				long.TimeToLive = &tooLong
 				w.send(short, long, message("none", "{}"))
 				time.Sleep(10*time.Second - time.Millisecond)
 				require.Equal(t, 3, w.counts().Active)
+
 				time.Sleep(time.Millisecond)
 				require.Equal(t, 2, w.counts().Active, "messages expire without a receiver")
 				m := take(t, w.receiver(), 1)[0]
 				require.Equal(t, time.Hour, *m.TimeToLive, "the queue's time to live bounds the message's")
 				require.Equal(t, *m.ExpiresAt, m.EnqueuedTime.Add(time.Hour))
+
 				time.Sleep(2 * time.Hour)
 				require.Zero(t, w.counts().Active+w.counts().Locked)
 				if !keep {
@@ -46,7 +51,9 @@ func TestExpiry_DropsOrDeadLetters(t *testing.T) {
 }
 
 func TestExpiry_WaitsForLock(t *testing.T) {
-	bubble(t, withQueue(func(q *servicebus.Queue) { q.DefaultMessageTimeToLive = 30 * time.Second }), func(t *testing.T, w *env) {
+	bubble(t, withQueue(func(q *servicebus.Queue) {
+		q.DefaultMessageTimeToLive = 30 * time.Second
+	}), func(t *testing.T, w *env) {
 		w.send(message("m1", "{}"), message("m2", "{}"))
 		r := w.receiver()
 		ms := take(t, r, 2)
@@ -85,11 +92,13 @@ func TestDuplicateDetection_UsesWindow(t *testing.T) {
 		}
 
 		time.Sleep(10*time.Minute - time.Second)
-		w.send(message("m1", "again"), message("M1", "another id"), &azservicebus.Message{Body: []byte("no id")}, &azservicebus.Message{Body: []byte("no id")})
+		w.send(message("m1", "again"), message("M1", "another id"), &azservicebus.Message{Body: []byte("no id")},
+			&azservicebus.Message{Body: []byte("no id")})
 		require.Equal(t, 3, w.counts().Active, "a message without id is never a duplicate")
 		time.Sleep(time.Second)
 		w.send(message("m1", "forgotten"))
 		require.Equal(t, 4, w.counts().Active)
+
 		dropped := w.history.Count(func(e history.Event) bool { return e.Op == history.DropDuplicate && e.Key == "m1" })
 		require.Equal(t, 1, dropped)
 	})
@@ -103,6 +112,7 @@ func TestDuplicateDetection_CoversScheduledAndBatches(t *testing.T) {
 		_, err = s.ScheduleMessages(ctx, []*azservicebus.Message{message("m1", "1")}, time.Now().Add(time.Minute), nil)
 		require.NoError(t, err)
 		require.NoError(t, s.SendMessage(ctx, message("m1", "1"), nil))
+
 		batch, err := s.NewMessageBatch(ctx, nil)
 		require.NoError(t, err)
 		for _, id := range []string{"m1", "m2", "m2"} {
@@ -122,11 +132,13 @@ func TestSchedule_EnqueuesOnTime(t *testing.T) {
 		m.ScheduledEnqueueTime = &at
 		w.send(m, message("m2", "{}"))
 		require.Equal(t, []int{1, 1}, []int{w.counts().Scheduled, w.counts().Active})
+
 		r := w.receiver()
 		require.Equal(t, "m2", take(t, r, 1)[0].MessageID)
 		peeked, err := receiverOf(t, w.client, nil).PeekMessages(within(t, time.Minute), 10, nil)
 		require.NoError(t, err)
 		require.Equal(t, azservicebus.MessageStateScheduled, peeked[0].State)
+
 		time.Sleep(30*time.Minute - time.Second)
 		require.Equal(t, 1, w.counts().Scheduled)
 		time.Sleep(time.Second)
@@ -138,7 +150,8 @@ func TestSchedule_EnqueuesOnTime(t *testing.T) {
 		require.Equal(t, at.UTC(), got[1].EnqueuedTime.UTC())
 		require.Greater(t, *got[1].SequenceNumber, *got[0].SequenceNumber)
 		require.Equal(t, int64(1), *got[1].EnqueuedSequenceNumber)
-		require.Equal(t, got[1].EnqueuedTime.Add(time.Hour), *got[1].ExpiresAt, "the time to live starts at enqueue time")
+		require.Equal(t, got[1].EnqueuedTime.Add(time.Hour), *got[1].ExpiresAt,
+			"the time to live starts at enqueue time")
 	})
 }
 
@@ -164,10 +177,13 @@ func TestSchedule_Cancel(t *testing.T) {
 		require.Equal(t, 1, w.counts().Scheduled, "cancellation is atomic")
 		in(-time.Second, "now")
 		require.Equal(t, 1, w.counts().Active)
+
 		time.Sleep(time.Minute)
 		requireCode(t, azservicebus.CodeNotFound, s.CancelScheduledMessages(ctx, seqs[2:], nil))
 		require.Equal(t, 2, w.counts().Active)
-		require.Equal(t, 2, w.history.Count(func(e history.Event) bool { return e.Op == history.CancelScheduled && e.Effect }))
+		require.Equal(t, 2, w.history.Count(func(e history.Event) bool {
+			return e.Op == history.CancelScheduled && e.Effect
+		}))
 	})
 }
 
@@ -191,22 +207,26 @@ func TestDefer_ReceivesBySequenceNumber(t *testing.T) {
 		require.Equal(t, []string{"1", "2"}, []string{string(got[0].Body), string(got[1].Body)})
 		require.Equal(t, azservicebus.MessageStateDeferred, got[0].State)
 		require.Equal(t, uint32(2), got[0].DeliveryCount, "the delivery that ended in a defer counts")
+
 		_, err = r.ReceiveDeferredMessages(ctx, seqs[:1], nil)
 		requireCode(t, azservicebus.CodeNotFound, err)
 		require.NoError(t, r.RenewMessageLock(ctx, got[0], nil))
 		require.NoError(t, r.CompleteMessage(ctx, got[0], nil))
 		require.NoError(t, r.AbandonMessage(ctx, got[1], nil))
 		require.Equal(t, 1, w.counts().Deferred, "an abandoned one stays deferred")
+
 		got, err = r.ReceiveDeferredMessages(ctx, seqs[1:], nil)
 		require.NoError(t, err)
 		require.Equal(t, uint32(3), got[0].DeliveryCount)
 		time.Sleep(time.Minute)
 		require.Equal(t, 1, w.counts().Deferred)
+
 		got, err = r.ReceiveDeferredMessages(ctx, seqs[1:], nil)
 		require.NoError(t, err)
 		require.Equal(t, uint32(4), got[0].DeliveryCount)
 		require.NoError(t, r.DeadLetterMessage(ctx, got[0], nil))
 		require.Equal(t, 1, w.counts().DeadLettered)
+
 		_, err = r.ReceiveDeferredMessages(ctx, []int64{99}, nil)
 		requireCode(t, azservicebus.CodeNotFound, err)
 	})
@@ -218,7 +238,10 @@ func TestDefer_ReceiveAndDelete(t *testing.T) {
 		r := w.receiver()
 		m := take(t, r, 1)[0]
 		require.NoError(t, r.DeferMessage(within(t, time.Minute), m, nil))
-		d := receiverOf(t, w.client, &azservicebus.ReceiverOptions{ReceiveMode: azservicebus.ReceiveModeReceiveAndDelete})
+
+		d := receiverOf(t, w.client, &azservicebus.ReceiverOptions{
+			ReceiveMode: azservicebus.ReceiveModeReceiveAndDelete,
+		})
 		got, err := d.ReceiveDeferredMessages(within(t, time.Minute), []int64{*m.SequenceNumber}, nil)
 		require.NoError(t, err)
 		require.Equal(t, "m1", got[0].MessageID)
@@ -229,7 +252,9 @@ func TestDefer_ReceiveAndDelete(t *testing.T) {
 func TestReceiveAndDelete_RemovesOnDelivery(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		w.send(message("m1", "1"), message("m2", "2"))
-		r := receiverOf(t, w.client, &azservicebus.ReceiverOptions{ReceiveMode: azservicebus.ReceiveModeReceiveAndDelete})
+		r := receiverOf(t, w.client, &azservicebus.ReceiverOptions{
+			ReceiveMode: azservicebus.ReceiveModeReceiveAndDelete,
+		})
 		ms := take(t, r, 2)
 		require.Zero(t, w.counts())
 		require.Nil(t, ms[0].LockedUntil)
@@ -247,6 +272,7 @@ func TestPeek_ShowsEveryState(t *testing.T) {
 		r := w.receiver()
 		ms := take(t, r, 2)
 		require.NoError(t, r.DeferMessage(within(t, time.Minute), ms[1], nil))
+
 		before := w.counts()
 		p := w.receiver()
 		first, err := p.PeekMessages(within(t, time.Minute), 2, nil)
@@ -264,10 +290,13 @@ func TestPeek_ShowsEveryState(t *testing.T) {
 		none, err := p.PeekMessages(within(t, time.Minute), 10, nil)
 		require.NoError(t, err)
 		require.Empty(t, none)
+
 		from := *ms[1].SequenceNumber
-		again, err := p.PeekMessages(within(t, time.Minute), 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: &from})
+		again, err := p.PeekMessages(within(t, time.Minute), 1,
+			&azservicebus.PeekMessagesOptions{FromSequenceNumber: &from})
 		require.NoError(t, err)
 		require.Equal(t, "deferred", again[0].MessageID)
+
 		synctest.Wait()
 		require.Equal(t, before, w.counts())
 	})

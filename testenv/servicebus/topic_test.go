@@ -28,7 +28,9 @@ func events(f func(t *servicebus.Topic, billing, audit *servicebus.Subscription)
 	if f != nil {
 		f(&topic, &topic.Subscriptions[0], &topic.Subscriptions[1])
 	}
-	return servicebus.Options{Config: servicebus.Config{Queues: []servicebus.Queue{orders()}, Topics: []servicebus.Topic{topic}}}
+	return servicebus.Options{
+		Config: servicebus.Config{Queues: []servicebus.Queue{orders()}, Topics: []servicebus.Topic{topic}},
+	}
 }
 
 // publish sends messages to the topic events.
@@ -59,19 +61,26 @@ func (w *env) countsOf(path string) servicebus.Counts {
 
 func TestTopic_CopiesAreIndependent(t *testing.T) {
 	bubble(t, events(func(_ *servicebus.Topic, b, a *servicebus.Subscription) {
-		b.LockDuration, b.MaxDeliveryCount = 10*time.Second, 2
+		b.LockDuration = 10 * time.Second
+		b.MaxDeliveryCount = 2
 	}), func(t *testing.T, w *env) {
 		first := w.subscriber("audit", nil)
 		w.publish(message("m1", "{}"), message("m2", "{}"))
 		got := take(t, first, 2)
-		require.Equal(t, []string{"m1", "m2"}, []string{got[0].MessageID, got[1].MessageID}, "in the order of publishing")
+		require.Equal(t, []string{"m1", "m2"}, []string{got[0].MessageID, got[1].MessageID},
+			"in the order of publishing")
 		require.NoError(t, first.CompleteMessage(within(t, time.Minute), got[0], nil))
-		require.Equal(t, servicebus.Counts{Active: 2, Bytes: w.countsOf(billing).Bytes}, w.countsOf(billing), "the other copy is untouched")
+		require.Equal(t, servicebus.Counts{
+			Active: 2,
+			Bytes:  w.countsOf(billing).Bytes,
+		}, w.countsOf(billing), "the other copy is untouched")
 
 		second := w.subscriber("billing", nil)
 		copies := take(t, second, 2)
 		require.NotEqual(t, got[1].LockToken, copies[1].LockToken)
-		require.Equal(t, got[1].LockedUntil.Add(-50*time.Second).Unix(), copies[1].LockedUntil.Unix(), "each lock has its own duration")
+		require.Equal(t, got[1].LockedUntil.Add(-50*time.Second).Unix(), copies[1].LockedUntil.Unix(),
+			"each lock has its own duration")
+
 		for _, m := range copies {
 			require.NoError(t, second.AbandonMessage(within(t, time.Minute), m, nil))
 		}
@@ -82,7 +91,8 @@ func TestTopic_CopiesAreIndependent(t *testing.T) {
 		require.Equal(t, 1, w.countsOf(billing).DeadLettered)
 		require.Equal(t, 0, w.countsOf(audit).DeadLettered)
 
-		dead := take(t, w.subscriber("billing", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter}), 1)[0]
+		dead := take(t,
+			w.subscriber("billing", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter}), 1)[0]
 		require.Equal(t, "m1", dead.MessageID)
 		require.Equal(t, "MaxDeliveryCountExceeded", *dead.DeadLetterReason)
 		require.Equal(t, billing, *dead.DeadLetterSource)
@@ -97,11 +107,13 @@ func TestTopic_NumbersPerSubscription(t *testing.T) {
 		w.publish(message("m1", "{}"))
 		r := w.subscriber("billing", nil)
 		require.NoError(t, r.CompleteMessage(within(t, time.Minute), take(t, r, 1)[0], nil))
+
 		_, err := w.Send("events", servicebus.Message{Properties: &servicebus.Properties{MessageID: "m2"}})
 		require.NoError(t, err)
 		m := take(t, r, 1)[0]
 		require.Equal(t, int64(2), *m.SequenceNumber)
 		require.Equal(t, "m2", m.MessageID)
+
 		ms, err := w.Messages(audit)
 		require.NoError(t, err)
 		require.Len(t, ms, 2)
@@ -118,13 +130,16 @@ func TestTopic_UsesShortestTTL(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, events(func(topic *servicebus.Topic, b, _ *servicebus.Subscription) {
-				topic.DefaultMessageTimeToLive, b.DefaultMessageTimeToLive, b.DeadLetteringOnMessageExpiration = tt.topic, tt.subscription, true
+				topic.DefaultMessageTimeToLive = tt.topic
+				b.DefaultMessageTimeToLive = tt.subscription
+				b.DeadLetteringOnMessageExpiration = true
 			}), func(t *testing.T, w *env) {
 				m := message("m1", "{}")
 				m.TimeToLive = &tt.message
 				w.publish(m)
 				time.Sleep(tt.want - time.Millisecond)
 				require.Equal(t, 1, w.countsOf(billing).Active)
+
 				time.Sleep(time.Millisecond)
 				require.Equal(t, 1, w.countsOf(billing).DeadLettered)
 			})
@@ -136,11 +151,13 @@ func TestTopic_PublishesScheduledMessage(t *testing.T) {
 	bubble(t, events(nil), func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("events", nil)
 		require.NoError(t, err)
-		seqs, err := s.ScheduleMessages(within(t, time.Minute), []*azservicebus.Message{message("m1", "{}"), message("m2", "{}")}, time.Now().Add(time.Minute), nil)
+		seqs, err := s.ScheduleMessages(within(t, time.Minute),
+			[]*azservicebus.Message{message("m1", "{}"), message("m2", "{}")}, time.Now().Add(time.Minute), nil)
 		require.NoError(t, err)
 		require.NoError(t, s.CancelScheduledMessages(within(t, time.Minute), seqs[:1], nil))
 		require.Equal(t, 1, w.countsOf("events").Scheduled)
 		require.Zero(t, w.countsOf(billing).Total())
+
 		time.Sleep(time.Minute)
 		require.Zero(t, w.countsOf("events").Total())
 		for _, name := range []string{"billing", "audit"} {
@@ -152,7 +169,9 @@ func TestTopic_PublishesScheduledMessage(t *testing.T) {
 }
 
 func TestTopic_DropsDuplicates(t *testing.T) {
-	bubble(t, events(func(topic *servicebus.Topic, _, _ *servicebus.Subscription) { topic.RequiresDuplicateDetection = true }), func(t *testing.T, w *env) {
+	bubble(t, events(func(topic *servicebus.Topic, _, _ *servicebus.Subscription) {
+		topic.RequiresDuplicateDetection = true
+	}), func(t *testing.T, w *env) {
 		w.publish(message("m1", "{}"), message("m1", "{}"))
 		require.Equal(t, 1, w.countsOf(billing).Active)
 		require.Equal(t, 1, w.countsOf(audit).Active)
@@ -160,10 +179,13 @@ func TestTopic_DropsDuplicates(t *testing.T) {
 }
 
 func TestTopic_QuotaCoversSubscriptions(t *testing.T) {
-	bubble(t, events(func(topic *servicebus.Topic, _, _ *servicebus.Subscription) { topic.MaxSize = 1500 }), func(t *testing.T, w *env) {
+	bubble(t, events(func(topic *servicebus.Topic, _, _ *servicebus.Subscription) {
+		topic.MaxSize = 1500
+	}), func(t *testing.T, w *env) {
 		s, err := w.client.NewSender("events", nil)
 		require.NoError(t, err)
 		require.NoError(t, s.SendMessage(within(t, time.Minute), message("m1", string(make([]byte, 600))), nil))
+
 		err = s.SendMessage(within(t, time.Minute), message("m2", string(make([]byte, 600))), nil)
 		var e *goamqp.Error
 		require.ErrorAs(t, err, &e)
@@ -185,6 +207,7 @@ func TestTopic_RejectsInvalidUse(t *testing.T) {
 		"receive from a topic": {func(t *testing.T, w *env) error {
 			r, err := w.client.NewReceiverForQueue("events", nil)
 			require.NoError(t, err)
+
 			_, err = r.ReceiveMessages(within(t, time.Minute), 1, nil)
 			return err
 		}, goamqp.ErrCondNotAllowed},
@@ -208,6 +231,7 @@ func TestTopic_RejectsInvalidUse(t *testing.T) {
 		}
 		_, err := w.Counts("events/$DeadLetterQueue")
 		require.Error(t, err, "only subscriptions have dead letters")
+
 		_, err = w.Send(billing, servicebus.Message{})
 		require.ErrorContains(t, err, "Cannot send to the subscription")
 	})
@@ -219,6 +243,7 @@ func TestSubscription_StatusAndRights(t *testing.T) {
 		require.NoError(t, w.SetStatus(billing, servicebus.ReceiveDisabled))
 		_, err := w.subscriber("billing", nil).ReceiveMessages(within(t, time.Minute), 1, nil)
 		require.ErrorContains(t, err, "com.microsoft:entity-disabled")
+
 		w.publish(message("m2", "{}"))
 		require.NoError(t, w.SetStatus(billing, servicebus.Active))
 		require.Len(t, take(t, w.subscriber("billing", nil), 2), 2, "copies accumulate while receiving is disabled")
@@ -232,7 +257,8 @@ func TestSubscription_StatusAndRights(t *testing.T) {
 // Faults and history distinguish copies of one MessageId by entity path.
 func TestFault_TargetsOneSubscription(t *testing.T) {
 	o := events(nil)
-	o.Faults = fault.Script(fault.On(history.Complete).Key("m1").Entity(billing).Before(fault.Reject("com.microsoft:message-lock-lost")))
+	o.Faults = fault.Script(fault.On(history.Complete).Key("m1").Entity(billing).Before(fault.Reject(
+		"com.microsoft:message-lock-lost")))
 	bubble(t, o, func(t *testing.T, w *env) {
 		w.publish(message("m1", "{}"))
 		for name, code := range map[string]azservicebus.Code{"audit": "", "billing": azservicebus.CodeLockLost} {
@@ -266,6 +292,7 @@ func TestSubscription_PeekAndDefer(t *testing.T) {
 		r := w.subscriber("billing", nil)
 		m := take(t, r, 1)[0]
 		require.NoError(t, r.DeferMessage(within(t, time.Minute), m, nil))
+
 		peeked, err := r.PeekMessages(within(t, time.Minute), 1, nil)
 		require.NoError(t, err)
 		require.Equal(t, azservicebus.MessageStateDeferred, peeked[0].State)

@@ -59,9 +59,7 @@ func (b *Broker) receive(l *amqp.Link, n *node, in amqp.Incoming) {
 		link:      l,
 		sequencer: &n.sequencer,
 		do:        func() { _, err = e.accept(ms) },
-		respond: func() {
-			respond()
-		},
+		respond:   respond,
 		refuse: func(a fault.Action) {
 			l.Settle(in.ID, &amqp.Rejected{Error: injectedError(a, condServerBusy)})
 		},

@@ -18,7 +18,9 @@ func TestAttach_ReportsUnsupportedFeature(t *testing.T) {
 		want    string
 	}{
 		"the transfer dead-letter queue": {want: "transfer dead-letter", request: func(t *testing.T, w *env) error {
-			_, err := receiverOf(t, w.client, &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueTransfer}).ReceiveMessages(within(t, time.Minute), 1, nil)
+			_, err := receiverOf(t, w.client, &azservicebus.ReceiverOptions{
+				SubQueue: azservicebus.SubQueueTransfer,
+			}).ReceiveMessages(within(t, time.Minute), 1, nil)
 			return err
 		}},
 	} {
@@ -51,15 +53,22 @@ func TestSend_RejectsDeadLetterQueue(t *testing.T) {
 func TestManagement_RejectsInvalidRequests(t *testing.T) {
 	bubble(t, servicebus.Options{}, func(t *testing.T, w *env) {
 		c := w.raw()
-		status, _ := c.call("orders/$management", map[string]any{"operation": "com.microsoft:get-rules"}, map[string]any{"top": int32(1)})
+		status, _ := c.call("orders/$management", map[string]any{
+			"operation": "com.microsoft:get-rules",
+		}, map[string]any{"top": int32(1)})
 		require.Equal(t, int32(501), status)
 		require.Equal(t, []string{"management operation com.microsoft:get-rules"}, w.Refusals())
+
 		for op, body := range map[string]map[string]any{
-			"renew-lock": {"lock-tokens": "x"}, "peek-message": {"message-count": int32(0)}, "receive-by-sequence-number": {"x": 1},
-			"schedule-message": {"messages": []any{map[string]any{"message": []byte{1}}}}, "cancel-scheduled-message": {"x": 1},
-			"update-disposition": {"disposition-status": "gone", "lock-tokens": []goamqp.UUID{{1}}},
+			"renew-lock":                 {"lock-tokens": "x"},
+			"peek-message":               {"message-count": int32(0)},
+			"receive-by-sequence-number": {"x": 1},
+			"schedule-message":           {"messages": []any{map[string]any{"message": []byte{1}}}},
+			"cancel-scheduled-message":   {"x": 1},
+			"update-disposition":         {"disposition-status": "gone", "lock-tokens": []goamqp.UUID{{1}}},
 		} {
-			status, description := c.call("orders/$management", map[string]any{"operation": "com.microsoft:" + op}, body)
+			status, description := c.call("orders/$management",
+				map[string]any{"operation": "com.microsoft:" + op}, body)
 			require.Equal(t, int32(400), status, "%s: %s", op, description)
 		}
 

@@ -34,12 +34,14 @@ func (w *env) connectWith(frame, window uint32) *wire {
 	c.write([]byte("AMQP\x03\x01\x00\x00"))
 	require.Equal(w.t, "AMQP\x03\x01\x00\x00", string(c.read(8)))
 	require.IsType(w.t, &amqp.SASLMechanisms{}, c.next())
+
 	c.write(amqp.AppendFrame(nil, amqp.Frame{Type: 1, Body: &amqp.SASLInit{Mechanism: "ANONYMOUS"}}))
 	require.Equal(w.t, &amqp.SASLOutcome{}, c.next())
 	c.write([]byte("AMQP\x00\x01\x00\x00"))
 	require.Equal(w.t, "AMQP\x00\x01\x00\x00", string(c.read(8)))
 	c.send(&amqp.Open{ContainerID: "test", MaxFrameSize: frame, ChannelMax: 100})
 	require.IsType(w.t, &amqp.Open{}, c.next())
+
 	c.send(&amqp.Begin{IncomingWindow: window, OutgoingWindow: 5000, HandleMax: 100})
 	require.IsType(w.t, &amqp.Begin{}, c.next())
 	return c
@@ -97,13 +99,24 @@ func (c *wire) authorize() {
 	one, zero := uint8(1), uint8(0)
 	c.send(&amqp.Attach{Name: "cbs-out", Handle: 10, Source: &amqp.Source{}, Target: &amqp.Target{Address: "$cbs"}})
 	want[*amqp.Attach](c)
-	c.send(&amqp.Attach{Name: "cbs-in", Handle: 11, Receiver: true, SenderSettleMode: &one, ReceiverSettleMode: &zero, Source: &amqp.Source{Address: "$cbs"}, Target: &amqp.Target{Address: "here"}})
+	c.send(&amqp.Attach{
+		Name:               "cbs-in",
+		Handle:             11,
+		Receiver:           true,
+		SenderSettleMode:   &one,
+		ReceiverSettleMode: &zero,
+		Source:             &amqp.Source{Address: "$cbs"},
+		Target:             &amqp.Target{Address: "here"},
+	})
 	want[*amqp.Attach](c)
 	m, err := amqp.AppendMessage(nil, amqp.Message{
 		Properties: &amqp.Properties{MessageID: "1", ReplyTo: "here"}, BodyKind: amqp.BodyValue,
-		Value: sign("amqp://embedded.example/", servicebus.EmulatorKeyName, servicebus.EmulatorKey, time.Now().Add(time.Hour)),
+		Value: sign("amqp://embedded.example/", servicebus.EmulatorKeyName, servicebus.EmulatorKey,
+			time.Now().Add(time.Hour)),
 		ApplicationProperties: amqp.Map{
-			{Key: "operation", Value: "put-token"}, {Key: "type", Value: "servicebus.windows.net:sastoken"}, {Key: "name", Value: "amqp://embedded.example/"},
+			{Key: "operation", Value: "put-token"},
+			{Key: "type", Value: "servicebus.windows.net:sastoken"},
+			{Key: "name", Value: "amqp://embedded.example/"},
 		},
 	})
 
@@ -111,25 +124,54 @@ func (c *wire) authorize() {
 	c.transfer(10, 0, m)
 	require.IsType(c.t, &amqp.Accepted{}, want[*amqp.Disposition](c).State)
 	handle, credit := uint32(11), uint32(1) // the reply has been waiting for this
-	c.send(&amqp.Flow{IncomingWindow: 5000, OutgoingWindow: 5000, NextIncomingID: new(uint32), Handle: &handle, DeliveryCount: new(uint32), LinkCredit: &credit})
+	c.send(&amqp.Flow{
+		IncomingWindow: 5000,
+		OutgoingWindow: 5000,
+		NextIncomingID: new(uint32),
+		Handle:         &handle,
+		DeliveryCount:  new(uint32),
+		LinkCredit:     &credit,
+	})
 	reply, err := amqp.DecodeMessage(want[*amqp.Transfer](c).Payload)
 	require.NoError(c.t, err)
+
 	status, _ := reply.ApplicationProperties.Get("statusCode")
 	require.Equal(c.t, int32(202), status)
 }
 
 func (c *wire) transfer(handle, id uint32, payload []byte) {
 	c.t.Helper()
-	c.send(&amqp.Transfer{Handle: handle, DeliveryID: &id, DeliveryTag: []byte{byte(id)}, MessageFormat: new(uint32), Payload: payload})
+	c.send(&amqp.Transfer{
+		Handle:        handle,
+		DeliveryID:    &id,
+		DeliveryTag:   []byte{byte(id)},
+		MessageFormat: new(uint32),
+		Payload:       payload,
+	})
 }
 
 // attachReceiver attaches handle 1 to the queue in peek-lock mode, with credit.
 func (c *wire) attachReceiver(credit uint32) {
 	c.t.Helper()
 	second, handle := uint8(1), uint32(1)
-	c.send(&amqp.Attach{Name: "in", Handle: 1, Receiver: true, ReceiverSettleMode: &second, Source: &amqp.Source{Address: "orders"}, Target: &amqp.Target{}})
+	c.send(&amqp.Attach{
+		Name:               "in",
+		Handle:             1,
+		Receiver:           true,
+		ReceiverSettleMode: &second,
+		Source:             &amqp.Source{Address: "orders"},
+		Target:             &amqp.Target{},
+	})
 	require.NotNil(c.t, want[*amqp.Attach](c).Source)
-	c.send(&amqp.Flow{IncomingWindow: 5000, OutgoingWindow: 5000, NextIncomingID: new(uint32), Handle: &handle, DeliveryCount: new(uint32), LinkCredit: &credit})
+
+	c.send(&amqp.Flow{
+		IncomingWindow: 5000,
+		OutgoingWindow: 5000,
+		NextIncomingID: new(uint32),
+		Handle:         &handle,
+		DeliveryCount:  new(uint32),
+		LinkCredit:     &credit,
+	})
 }
 
 func onTheWire(t *testing.T, f func(t *testing.T, w *env, c *wire)) {
@@ -189,6 +231,7 @@ func TestDisposition_WithoutOutcome(t *testing.T) {
 		c.send(&amqp.Disposition{First: id, Settled: true, State: &amqp.Accepted{}})
 		synctest.Wait()
 		require.Equal(t, 1, w.counts().Locked)
+
 		c.send(&amqp.Disposition{Receiver: true, First: id, Settled: true})
 		synctest.Wait()
 		require.Zero(t, w.counts().Locked, "settling without an outcome releases")
@@ -251,7 +294,13 @@ func TestTransfer_AssemblesAndValidates(t *testing.T) {
 		onTheWire(t, func(t *testing.T, w *env, c *wire) {
 			attach(c)
 			id, format := uint32(1), uint32(9)
-			c.send(&amqp.Transfer{Handle: 2, DeliveryID: &id, DeliveryTag: []byte{1}, MessageFormat: &format, Payload: body})
+			c.send(&amqp.Transfer{
+				Handle:        2,
+				DeliveryID:    &id,
+				DeliveryTag:   []byte{1},
+				MessageFormat: &format,
+				Payload:       body,
+			})
 			require.Equal(t, amqp.NotImplemented, want[*amqp.Disposition](c).State.(*amqp.Rejected).Error.Condition)
 		})
 	})
@@ -262,7 +311,9 @@ func TestTransfer_AssemblesAndValidates(t *testing.T) {
 			id := uint32(1)
 			c.send(&amqp.Transfer{Handle: 2, DeliveryID: &id, DeliveryTag: []byte{1}, More: true, Payload: body})
 			c.send(&amqp.Transfer{Handle: 2, Payload: body})
-			require.Equal(t, amqp.MessageSizeExceeded, want[*amqp.Disposition](c).State.(*amqp.Rejected).Error.Condition)
+			require.Equal(t, amqp.MessageSizeExceeded,
+				want[*amqp.Disposition](c).State.(*amqp.Rejected).Error.Condition)
+
 			c.transfer(2, 2, body)
 			require.IsType(t, &amqp.Accepted{}, want[*amqp.Disposition](c).State)
 			require.Equal(t, 1, w.counts().Active)
@@ -297,28 +348,74 @@ func TestProtocol_ViolationEndsSessionOrConnection(t *testing.T) {
 		want        string
 	}{
 		"transfer on an unknown handle": {func(c *wire) { c.transfer(9, 1, nil) }, true, amqp.UnattachedHandle},
-		"flow on an unknown handle":     {func(c *wire) { c.send(&amqp.Flow{Handle: &handle}) }, true, amqp.UnattachedHandle},
-		"detach of an unknown handle":   {func(c *wire) { c.send(&amqp.Detach{Handle: 9}) }, true, amqp.UnattachedHandle},
+		"flow on an unknown handle": {
+			func(c *wire) { c.send(&amqp.Flow{Handle: &handle}) },
+			true,
+			amqp.UnattachedHandle,
+		},
+		"detach of an unknown handle": {
+			func(c *wire) { c.send(&amqp.Detach{Handle: 9}) },
+			true,
+			amqp.UnattachedHandle,
+		},
 		"handle in use": {func(c *wire) {
-			c.send(&amqp.Attach{Name: "again", Handle: 10, Source: &amqp.Source{}, Target: &amqp.Target{Address: "$cbs"}})
+			c.send(&amqp.Attach{
+				Name:   "again",
+				Handle: 10,
+				Source: &amqp.Source{},
+				Target: &amqp.Target{Address: "$cbs"},
+			})
 		}, true, amqp.HandleInUse},
-		"transfer by a receiver":        {func(c *wire) { c.transfer(11, 1, nil) }, true, amqp.NotAllowed},
-		"second open":                   {func(c *wire) { c.send(&amqp.Open{ContainerID: "x"}) }, false, amqp.NotAllowed},
-		"channel in use":                {func(c *wire) { c.send(&amqp.Begin{}) }, false, amqp.NotAllowed},
-		"channel too high":              {func(c *wire) { c.write(amqp.AppendFrame(nil, amqp.Frame{Channel: 60000, Body: &amqp.Begin{}})) }, false, amqp.NotAllowed},
-		"frame on an unknown channel":   {func(c *wire) { c.write(amqp.AppendFrame(nil, amqp.Frame{Channel: 3, Body: &amqp.Detach{}})) }, false, amqp.FramingError},
-		"end of an unknown channel":     {func(c *wire) { c.write(amqp.AppendFrame(nil, amqp.Frame{Channel: 3, Body: &amqp.End{}})) }, false, amqp.FramingError},
-		"garbage":                       {func(c *wire) { c.write([]byte{0, 0, 0, 9, 2, 0, 0, 0, 0xff}) }, false, amqp.FramingError},
-		"frame larger than agreed":      {func(c *wire) { c.write([]byte{0xff, 0, 0, 0, 2, 0, 0, 0}) }, false, amqp.FramingError},
-		"frame shorter than its header": {func(c *wire) { c.write([]byte{0, 0, 0, 4, 2, 0, 0, 0}) }, false, amqp.FramingError},
-		"frame of an unknown type":      {func(c *wire) { c.write([]byte{0, 0, 0, 8, 2, 7, 0, 0}) }, false, amqp.FramingError},
-		"a body of the SASL exchange":   {func(c *wire) { c.send(&amqp.SASLOutcome{}) }, false, amqp.NotImplemented},
+		"transfer by a receiver": {func(c *wire) { c.transfer(11, 1, nil) }, true, amqp.NotAllowed},
+		"second open": {
+			func(c *wire) { c.send(&amqp.Open{ContainerID: "x"}) },
+			false,
+			amqp.NotAllowed,
+		},
+		"channel in use": {func(c *wire) { c.send(&amqp.Begin{}) }, false, amqp.NotAllowed},
+		"channel too high": {
+			func(c *wire) { c.write(amqp.AppendFrame(nil, amqp.Frame{Channel: 60000, Body: &amqp.Begin{}})) },
+			false,
+			amqp.NotAllowed,
+		},
+		"frame on an unknown channel": {
+			func(c *wire) { c.write(amqp.AppendFrame(nil, amqp.Frame{Channel: 3, Body: &amqp.Detach{}})) },
+			false,
+			amqp.FramingError,
+		},
+		"end of an unknown channel": {
+			func(c *wire) { c.write(amqp.AppendFrame(nil, amqp.Frame{Channel: 3, Body: &amqp.End{}})) },
+			false,
+			amqp.FramingError,
+		},
+		"garbage": {
+			func(c *wire) { c.write([]byte{0, 0, 0, 9, 2, 0, 0, 0, 0xff}) },
+			false,
+			amqp.FramingError,
+		},
+		"frame larger than agreed": {
+			func(c *wire) { c.write([]byte{0xff, 0, 0, 0, 2, 0, 0, 0}) },
+			false,
+			amqp.FramingError,
+		},
+		"frame shorter than its header": {
+			func(c *wire) { c.write([]byte{0, 0, 0, 4, 2, 0, 0, 0}) },
+			false,
+			amqp.FramingError,
+		},
+		"frame of an unknown type": {
+			func(c *wire) { c.write([]byte{0, 0, 0, 8, 2, 7, 0, 0}) },
+			false,
+			amqp.FramingError,
+		},
+		"a body of the SASL exchange": {func(c *wire) { c.send(&amqp.SASLOutcome{}) }, false, amqp.NotImplemented},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onTheWire(t, func(t *testing.T, w *env, c *wire) {
 				tt.violate(c)
 				if tt.endsSession {
 					require.Equal(t, tt.want, want[*amqp.End](c).Error.Condition)
+
 					c.transfer(10, id, nil) // ignored: sent before our End
 					c.send(&amqp.End{})
 					c.send(&amqp.Begin{IncomingWindow: 10})
@@ -327,6 +424,7 @@ func TestProtocol_ViolationEndsSessionOrConnection(t *testing.T) {
 					require.Nil(t, want[*amqp.Close](c).Error)
 				} else {
 					require.Equal(t, tt.want, want[*amqp.Close](c).Error.Condition)
+
 					c.send(&amqp.Close{})
 				}
 
@@ -365,7 +463,11 @@ func sessionFlow(c *wire) *amqp.Flow {
 
 func TestHandshake_DropsInvalidPeers(t *testing.T) {
 	for name, bytes := range map[string]string{
-		"HTTP": "GET / HTTP/1.1\r\n\r\n", "AMQP 0.9": "AMQP\x00\x00\x09\x01", "no SASL": "AMQP\x00\x01\x00\x00", "TLS": "AMQP\x02\x01\x00\x00", "nothing": "",
+		"HTTP":             "GET / HTTP/1.1\r\n\r\n",
+		"AMQP 0.9":         "AMQP\x00\x00\x09\x01",
+		"no SASL":          "AMQP\x00\x01\x00\x00",
+		"TLS":              "AMQP\x02\x01\x00\x00",
+		"nothing":          "",
 		"empty SASL frame": "AMQP\x03\x01\x00\x00" + "\x00\x00\x00\x08\x02\x01\x00\x00",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -373,6 +475,7 @@ func TestHandshake_DropsInvalidPeers(t *testing.T) {
 				w := open(t, servicebus.Options{})
 				nc, err := w.Dial(context.Background())
 				require.NoError(t, err)
+
 				go func() { _, _ = nc.Write([]byte(bytes)); _, _ = io.Copy(io.Discard, nc) }()
 				time.Sleep(5 * time.Minute)
 				synctest.Wait()
@@ -419,7 +522,12 @@ func TestTransfer_WaitsForSessionWindow(t *testing.T) {
 		require.NotNil(t, second[0].DeliveryID)
 		require.True(t, second[1].More)
 		synctest.Wait()
-		require.Equal(t, servicebus.Counts{Active: 1, Locked: 3, Bytes: w.counts().Bytes}, w.counts(), "the next message must not be locked only to wait")
+		require.Equal(t, servicebus.Counts{
+			Active: 1,
+			Locked: 3,
+			Bytes:  w.counts().Bytes,
+		}, w.counts(), "the next message must not be locked only to wait")
+
 		window(13, 1)
 		require.True(t, parts(1)[0].More)
 		window(14, 100)

@@ -94,6 +94,7 @@ func TestObject_LookupAtAnySize(t *testing.T) {
 		require.True(t, o.Delete("0"))
 		c := o.Clone()
 		require.True(t, jsondoc.Equal(o, c))
+
 		for i := range n {
 			v, ok := c.Get(strconv.Itoa(i))
 			require.Equal(t, i > 0, ok)
@@ -116,6 +117,7 @@ func TestPath_SplitAndLookup(t *testing.T) {
 	v, ok := jsondoc.At(o, []string{"a", "b"})
 	require.True(t, ok)
 	require.Nil(t, v)
+
 	_, ok = jsondoc.At(o, []string{"l", "0"})
 	require.False(t, ok)
 }
@@ -132,6 +134,7 @@ func FuzzParse(f *testing.F) {
 		}
 		out := jsondoc.Encode(v)
 		require.True(t, json.Valid(out), "encoded %q", out)
+
 		again, err := jsondoc.Parse(out)
 		require.NoError(t, err)
 		require.True(t, jsondoc.Equal(v, again))

@@ -55,7 +55,8 @@ func (o *Object) Set(name string, v any) {
 		o.values[i] = v
 		return
 	}
-	o.names, o.values = append(o.names, name), append(o.values, v)
+	o.names = append(o.names, name)
+	o.values = append(o.values, v)
 	switch {
 	case o.positions != nil:
 		o.positions[name] = len(o.names) - 1
@@ -77,7 +78,8 @@ func (o *Object) Delete(name string) bool {
 	if i < 0 {
 		return false
 	}
-	o.names, o.values = slices.Delete(o.names, i, i+1), slices.Delete(o.values, i, i+1)
+	o.names = slices.Delete(o.names, i, i+1)
+	o.values = slices.Delete(o.values, i, i+1)
 	if o.positions != nil {
 		o.index()
 	}

@@ -43,7 +43,8 @@ type (
 
 // expression parses OR, the operator with the lowest precedence.
 func (p *parser) expression() (expression, error) {
-	if p.depth++; p.depth > maxNesting {
+	p.depth++
+	if p.depth > maxNesting {
 		return nil, &Unsupported{Feature: "very deep nesting"}
 	}
 	defer func() { p.depth-- }()
@@ -70,7 +71,8 @@ func (p *parser) negation() (expression, error) {
 	if !p.peek().is("NOT") {
 		return p.comparison()
 	}
-	if p.depth++; p.depth > maxNesting {
+	p.depth++
+	if p.depth > maxNesting {
 		return nil, &Unsupported{Feature: "very deep nesting"}
 	}
 	defer func() { p.depth-- }()
@@ -268,7 +270,8 @@ func (p *parser) path(root string) (expression, error) {
 func (p *parser) call(name string) (expression, error) {
 	f, ok := functions[strings.ToUpper(name)]
 	if strings.EqualFold(name, "COUNT") {
-		ok, p.counting = p.counting, false
+		ok = p.counting
+		p.counting = false
 	}
 	if !ok {
 		return nil, &Unsupported{Feature: "the function " + name}

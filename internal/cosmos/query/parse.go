@@ -45,7 +45,13 @@ func Parse(text string) (*Query, error) {
 
 	p := &parser{source: text, tokens: tokens}
 	q := &Query{Limit: -1}
-	for _, step := range []func(*Query) error{p.selectClause, p.fromClause, p.whereClause, p.orderClause, p.limitClause} {
+	for _, step := range []func(*Query) error{
+		p.selectClause,
+		p.fromClause,
+		p.whereClause,
+		p.orderClause,
+		p.limitClause,
+	} {
 		if err := step(q); err != nil {
 			return nil, err
 		}
@@ -141,7 +147,8 @@ func (p *parser) selectClause(q *Query) error {
 		if err != nil {
 			return err
 		}
-		q.Limit, q.top = n, true
+		q.Limit = n
+		q.top = true
 	}
 
 	if p.accept("*") {
@@ -155,7 +162,8 @@ func (p *parser) selectClause(q *Query) error {
 
 	switch {
 	case q.value && first.is("COUNT"):
-		q.count, p.counting = true, true
+		q.count = true
+		p.counting = true
 	case q.value && p.partialCount():
 		return p.partial(q)
 	}
@@ -196,7 +204,8 @@ func (p *parser) selectItems(q *Query) error {
 
 		i := item{expr: e, name: p.nameOf(e), text: p.since(first)}
 		if p.accept("AS") {
-			if i.name = p.take().text; q.value {
+			i.name = p.take().text
+			if q.value {
 				return &SyntaxError{Near: "AS"}
 			}
 		}
@@ -274,7 +283,8 @@ func (p *parser) orderClause(q *Query) (err error) {
 	if _, ok := q.order.(*pathExpression); !ok {
 		return &Unsupported{Feature: "ORDER BY something other than a path"}
 	}
-	if q.desc = p.accept("DESC"); !q.desc {
+	q.desc = p.accept("DESC")
+	if !q.desc {
 		p.accept("ASC")
 	}
 	if p.peek().is(",") {

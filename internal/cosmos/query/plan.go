@@ -32,11 +32,13 @@ func (q *Query) Plan() Plan {
 	case q.top:
 		p.Top = q.Limit
 	case q.Limit >= 0:
-		p.Offset, p.Limit = q.Skip, q.Limit
+		p.Offset = q.Skip
+		p.Limit = q.Limit
 	}
 
 	if q.order != nil {
-		p.OrderBy, p.OrderByPath = "Ascending", q.text.order
+		p.OrderBy = "Ascending"
+		p.OrderByPath = q.text.order
 		if q.desc {
 			p.OrderBy = "Descending"
 		}

@@ -45,7 +45,8 @@ func scan(s string) ([]token, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.start, t.end = size-len(s), size-len(rest)
+		t.start = size - len(s)
+		t.end = size - len(rest)
 		list, s = append(list, t), rest
 	}
 }

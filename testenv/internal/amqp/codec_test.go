@@ -60,9 +60,17 @@ func golden() []struct {
 		{"array of small longs", amqp.Array{Code: 0x55, Items: []any{int64(1), int64(-1)}}, "e004025501ff"},
 		{"array of uuids", amqp.Array{Code: 0x98, Items: []any{amqp.UUID{1}}}, "e012019801" + strings.Repeat("00", 15)},
 		{"array of true", amqp.Array{Code: 0x41, Items: []any{true, true, true}}, "e0020341"},
-		{"array of arrays", amqp.Array{Code: 0xe0, Items: []any{amqp.Array{Code: 0x50, Items: []any{uint8(3)}}}}, "e00601e003015003"},
+		{
+			"array of arrays",
+			amqp.Array{Code: 0xe0, Items: []any{amqp.Array{Code: 0x50, Items: []any{uint8(3)}}}},
+			"e00601e003015003",
+		},
 		{"described", amqp.Described{Descriptor: uint64(0x70), Value: amqp.List{}}, "00537045"},
-		{"described array", amqp.Array{Code: 0xa1, Descriptor: amqp.Symbol("u"), Items: []any{"x"}}, "e0080100a30175a10178"},
+		{
+			"described array",
+			amqp.Array{Code: 0xa1, Descriptor: amqp.Symbol("u"), Items: []any{"x"}},
+			"e0080100a30175a10178",
+		},
 	}
 }
 
@@ -72,11 +80,13 @@ func TestCodec_GoldenBytes(t *testing.T) {
 			encoded, err := amqp.Append(nil, tt.value)
 			require.NoError(t, err)
 			require.Equal(t, tt.bytes, hex.EncodeToString(encoded))
+
 			r := amqp.NewReader(encoded)
 			decoded, err := r.Value()
 			require.NoError(t, err)
 			require.Equal(t, tt.value, decoded)
 			require.Zero(t, r.Len())
+
 			r = amqp.NewReader(encoded)
 			skipped, err := r.Skip()
 			require.NoError(t, err)
@@ -87,18 +97,27 @@ func TestCodec_GoldenBytes(t *testing.T) {
 
 func TestCodec_LongForms(t *testing.T) {
 	for name, in := range map[string]string{
-		"bool of one byte": "5601", "uint in full": "7000000001", "ulong in full": "800000000000000001", "int in full": "7100000001",
-		"long in full": "810000000000000001", "binary of 32 bits": "b0000000020102", "string of 32 bits": "b10000000161",
-		"list of 32 bits": "d0000000050000000140", "map of 32 bits": "d10000000400000000", "symbol of 32 bits": "b30000000161",
+		"bool of one byte":  "5601",
+		"uint in full":      "7000000001",
+		"ulong in full":     "800000000000000001",
+		"int in full":       "7100000001",
+		"long in full":      "810000000000000001",
+		"binary of 32 bits": "b0000000020102",
+		"string of 32 bits": "b10000000161",
+		"list of 32 bits":   "d0000000050000000140",
+		"map of 32 bits":    "d10000000400000000",
+		"symbol of 32 bits": "b30000000161",
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, err := hex.DecodeString(in)
 			require.NoError(t, err)
+
 			v, err := amqp.NewReader(b).Value()
 			require.NoError(t, err)
 			again, err := amqp.Append(nil, v)
 			require.NoError(t, err)
 			require.LessOrEqual(t, len(again), len(b))
+
 			w, err := amqp.NewReader(again).Value()
 			require.NoError(t, err)
 			require.Equal(t, v, w)
@@ -106,12 +125,15 @@ func TestCodec_LongForms(t *testing.T) {
 	}
 
 	for name, v := range map[string]any{
-		"string": strings.Repeat("s", 300), "binary": make([]byte, 70000), "symbol": amqp.Symbol(strings.Repeat("y", 256)),
-		"list": amqp.List{strings.Repeat("x", 250), strings.Repeat("y", 250)},
+		"string": strings.Repeat("s", 300),
+		"binary": make([]byte, 70000),
+		"symbol": amqp.Symbol(strings.Repeat("y", 256)),
+		"list":   amqp.List{strings.Repeat("x", 250), strings.Repeat("y", 250)},
 	} {
 		t.Run("large "+name, func(t *testing.T) {
 			b, err := amqp.Append(nil, v)
 			require.NoError(t, err)
+
 			w, err := amqp.NewReader(b).Value()
 			require.NoError(t, err)
 			require.Equal(t, v, w)
@@ -121,17 +143,28 @@ func TestCodec_LongForms(t *testing.T) {
 
 func TestReader_RejectsMalformedValues(t *testing.T) {
 	for name, in := range map[string]string{
-		"nothing": "", "unknown constructor": "3f", "unknown fixed constructor": "57ff", "unknown wide constructor": "c5010000",
-		"short number": "8000", "bad boolean": "5602", "string beyond the end": "a105616263", "huge binary": "b0ffffffff00",
-		"list longer than its bytes": "c00105", "map with an odd count": "c1030140", "bytes after the last item": "c003014040",
-		"array of a billion nulls": "f0000000054000000040", "array without a constructor": "e00101",
-		"array with a null descriptor": "e00401004040", "array with two descriptors": "e006010053010041",
-		"descriptor without a value": "005370",
-		"nested too deep":            strings.Repeat("c0ff01", 200),
+		"nothing":                      "",
+		"unknown constructor":          "3f",
+		"unknown fixed constructor":    "57ff",
+		"unknown wide constructor":     "c5010000",
+		"short number":                 "8000",
+		"bad boolean":                  "5602",
+		"string beyond the end":        "a105616263",
+		"huge binary":                  "b0ffffffff00",
+		"list longer than its bytes":   "c00105",
+		"map with an odd count":        "c1030140",
+		"bytes after the last item":    "c003014040",
+		"array of a billion nulls":     "f0000000054000000040",
+		"array without a constructor":  "e00101",
+		"array with a null descriptor": "e00401004040",
+		"array with two descriptors":   "e006010053010041",
+		"descriptor without a value":   "005370",
+		"nested too deep":              strings.Repeat("c0ff01", 200),
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, err := hex.DecodeString(in)
 			require.NoError(t, err)
+
 			_, err = amqp.NewReader(b).Value()
 			require.ErrorIs(t, err, amqp.ErrMalformed)
 			_, err = amqp.NewReader(b).Skip()
@@ -149,6 +182,7 @@ func TestReader_LimitsNesting(t *testing.T) {
 	_, err := amqp.NewReader(b).Value()
 	require.ErrorIs(t, err, amqp.ErrMalformed)
 	require.ErrorContains(t, err, "nested")
+
 	_, err = amqp.NewReader(b).Skip()
 	require.ErrorContains(t, err, "nested")
 }

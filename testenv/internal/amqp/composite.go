@@ -29,11 +29,15 @@ func (w *compositeWriter) null() {
 // set records the appended bytes as a non-null field.
 func (w *compositeWriter) set() {
 	w.count++
-	w.end, w.used = len(w.dst), w.count
+	w.end = len(w.dst)
+	w.used = w.count
 }
 
 // keepNulls keeps all fields written so far, including trailing nulls.
-func (w *compositeWriter) keepNulls() { w.end, w.used = len(w.dst), w.count }
+func (w *compositeWriter) keepNulls() {
+	w.end = len(w.dst)
+	w.used = w.count
+}
 
 func (w *compositeWriter) bool(v bool) {
 	if !v {

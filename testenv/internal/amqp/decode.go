@@ -97,7 +97,8 @@ func (r *Reader) Value() (any, error) {
 }
 
 func (r *Reader) enter() error {
-	if r.depth++; r.depth > maxDepth {
+	r.depth++
+	if r.depth > maxDepth {
 		return malformed("values are nested more than %d deep", maxDepth)
 	}
 	return nil
@@ -107,7 +108,8 @@ func (r *Reader) leave() { r.depth-- }
 
 // body reads a value whose constructor has been read.
 func (r *Reader) body(code byte) (any, error) {
-	if r.budget--; r.budget < 0 {
+	r.budget--
+	if r.budget < 0 {
 		return nil, malformed("more values than bytes")
 	}
 

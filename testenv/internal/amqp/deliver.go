@@ -90,7 +90,8 @@ func (l *Link) Deliver(tag []byte, settled bool, payload []byte) bool {
 	size := int(c.peerMaxFrame) - transferOverhead
 	for {
 		n := min(size, len(payload))
-		t.Payload, t.More = payload[:n], n < len(payload)
+		t.Payload = payload[:n]
+		t.More = n < len(payload)
 		payload = payload[n:]
 		s.transferLocked(l, t)
 		if !t.More {

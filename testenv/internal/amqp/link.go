@@ -99,7 +99,8 @@ func (l *Link) Accept(t Terms) bool {
 	l.maxMessage = t.MaxMessageSize
 	l.replyLocked(l.attach.Source, l.attach.Target, t.MaxMessageSize)
 	if !l.attach.Receiver && t.Credit > 0 {
-		l.grant, l.credit = t.Credit, t.Credit
+		l.grant = t.Credit
+		l.credit = t.Credit
 		l.session.flowLocked(l)
 	}
 
@@ -114,7 +115,8 @@ func (l *Link) replyLocked(src *Source, dst *Target, maxMessage uint64) {
 		ReceiverSettleMode: a.ReceiverSettleMode, Source: src, Target: dst,
 	}
 	if l.state == linkAttached {
-		reply.Properties, reply.MaxMessageSize = a.Properties, maxMessage
+		reply.Properties = a.Properties
+		reply.MaxMessageSize = maxMessage
 	}
 	if a.Receiver {
 		zero := uint32(0)
@@ -196,7 +198,8 @@ func (l *Link) Grant(n uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.state == linkAttached && !l.attach.Receiver {
-		l.grant, l.credit = n, n
+		l.grant = n
+		l.credit = n
 		l.session.flowLocked(l)
 	}
 }

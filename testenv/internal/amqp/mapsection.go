@@ -83,7 +83,8 @@ func (m *MapSection) Put(key, value any) error {
 		m.dst = dst[:n]
 		return err
 	}
-	m.dst, m.count = dst, m.count+2
+	m.dst = dst
+	m.count += 2
 	return nil
 }
 

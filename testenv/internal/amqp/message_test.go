@@ -16,14 +16,29 @@ func ptr[T any](v T) *T { return &v }
 // full is a message with every section and every field.
 func full() amqp.Message {
 	return amqp.Message{
-		Header:              &amqp.Header{Durable: true, Priority: ptr(uint8(9)), TTL: ptr(uint32(60000)), FirstAcquirer: true, DeliveryCount: 3},
+		Header: &amqp.Header{
+			Durable:       true,
+			Priority:      ptr(uint8(9)),
+			TTL:           ptr(uint32(60000)),
+			FirstAcquirer: true,
+			DeliveryCount: 3,
+		},
 		DeliveryAnnotations: amqp.Map{{Key: amqp.Symbol("x-opt-lock-token"), Value: amqp.UUID{1, 2, 3}}},
 		Annotations:         amqp.Map{{Key: amqp.Symbol("x-opt-sequence-number"), Value: int64(7)}},
 		Properties: &amqp.Properties{
-			MessageID: "m1", UserID: []byte("u"), To: "to", Subject: ptr("subject"), ReplyTo: "reply", CorrelationID: uint64(5),
-			ContentType: ptr(amqp.Symbol("application/json")), ContentEncoding: ptr(amqp.Symbol("gzip")),
-			AbsoluteExpiryTime: ptr(time.UnixMilli(1000).UTC()), CreationTime: ptr(time.UnixMilli(2000).UTC()), GroupID: ptr("g"),
-			GroupSequence: ptr(uint32(4)), ReplyToGroupID: ptr("rg"),
+			MessageID:          "m1",
+			UserID:             []byte("u"),
+			To:                 "to",
+			Subject:            ptr("subject"),
+			ReplyTo:            "reply",
+			CorrelationID:      uint64(5),
+			ContentType:        ptr(amqp.Symbol("application/json")),
+			ContentEncoding:    ptr(amqp.Symbol("gzip")),
+			AbsoluteExpiryTime: ptr(time.UnixMilli(1000).UTC()),
+			CreationTime:       ptr(time.UnixMilli(2000).UTC()),
+			GroupID:            ptr("g"),
+			GroupSequence:      ptr(uint32(4)),
+			ReplyToGroupID:     ptr("rg"),
 		},
 		ApplicationProperties: amqp.Map{{Key: "a", Value: nil}, {Key: "b", Value: true}, {Key: "c", Value: uint8(1)}},
 		BodyKind:              amqp.BodyData,
@@ -37,7 +52,13 @@ func TestAppendMessage_DecodesWithGoAMQP(t *testing.T) {
 	require.NoError(t, err)
 	var got goamqp.Message
 	require.NoError(t, got.UnmarshalBinary(b))
-	require.Equal(t, &goamqp.MessageHeader{Durable: true, Priority: 9, TTL: time.Minute, FirstAcquirer: true, DeliveryCount: 3}, got.Header)
+	require.Equal(t, &goamqp.MessageHeader{
+		Durable:       true,
+		Priority:      9,
+		TTL:           time.Minute,
+		FirstAcquirer: true,
+		DeliveryCount: 3,
+	}, got.Header)
 	require.Equal(t, goamqp.UUID{1, 2, 3}, got.DeliveryAnnotations["x-opt-lock-token"])
 	require.Equal(t, int64(7), got.Annotations["x-opt-sequence-number"])
 	require.Equal(t, "m1", got.Properties.MessageID)
@@ -47,6 +68,7 @@ func TestAppendMessage_DecodesWithGoAMQP(t *testing.T) {
 	require.Equal(t, map[string]any{"a": nil, "b": true, "c": uint8(1)}, got.ApplicationProperties)
 	require.Equal(t, [][]byte{[]byte("one"), []byte("two")}, got.Data)
 	require.Equal(t, goamqp.Annotations{"f": "v"}, got.Footer)
+
 	again, err := amqp.DecodeMessage(b)
 	require.NoError(t, err)
 	require.Equal(t, full(), again)
@@ -54,8 +76,12 @@ func TestAppendMessage_DecodesWithGoAMQP(t *testing.T) {
 
 func TestDecodeMessage_ReadsGoAMQP(t *testing.T) {
 	in := goamqp.Message{
-		Header:                &goamqp.MessageHeader{TTL: time.Second},
-		Properties:            &goamqp.MessageProperties{MessageID: goamqp.UUID{9}, Subject: ptr("s"), CreationTime: ptr(time.UnixMilli(5).UTC())},
+		Header: &goamqp.MessageHeader{TTL: time.Second},
+		Properties: &goamqp.MessageProperties{
+			MessageID:    goamqp.UUID{9},
+			Subject:      ptr("s"),
+			CreationTime: ptr(time.UnixMilli(5).UTC()),
+		},
 		ApplicationProperties: map[string]any{"n": int64(1)},
 		Value:                 map[string]any{"k": []int64{1, 2, 300}},
 	}
@@ -69,6 +95,7 @@ func TestDecodeMessage_ReadsGoAMQP(t *testing.T) {
 	require.Equal(t, ptr(time.UnixMilli(5).UTC()), m.Properties.CreationTime)
 	require.Equal(t, amqp.Map{{Key: "n", Value: int64(1)}}, m.ApplicationProperties)
 	require.Equal(t, amqp.BodyValue, m.BodyKind)
+
 	body := m.Value.(amqp.Map)
 	v, ok := body.Get("k")
 	require.True(t, ok)
@@ -79,10 +106,16 @@ func TestSplit_PreservesBytes(t *testing.T) {
 	sequence := amqp.Message{BodyKind: amqp.BodySequence, Sequence: []amqp.List{{"a", int32(1)}, {}}}
 	value := amqp.Message{BodyKind: amqp.BodyValue}
 	empty := amqp.Message{Properties: &amqp.Properties{}}
-	for name, m := range map[string]amqp.Message{"everything": full(), "sequence": sequence, "null value": value, "no body": empty} {
+	for name, m := range map[string]amqp.Message{
+		"everything": full(),
+		"sequence":   sequence,
+		"null value": value,
+		"no body":    empty,
+	} {
 		t.Run(name, func(t *testing.T) {
 			b, err := amqp.AppendMessage(nil, m)
 			require.NoError(t, err)
+
 			s, err := amqp.Split(b)
 			require.NoError(t, err)
 			var joined []byte
@@ -128,6 +161,7 @@ func TestMessage_RejectsMalformedInput(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b, err := hex.DecodeString(in)
 			require.NoError(t, err)
+
 			_, err = amqp.Split(b)
 			require.ErrorIs(t, err, amqp.ErrMalformed)
 		})
@@ -166,21 +200,30 @@ func TestMapSection_MixesRawAndNewPairs(t *testing.T) {
 	w.Millis("at", 12)
 	require.NoError(t, w.Put(amqp.Symbol("s"), "x"))
 	require.Error(t, w.Put("bad", 1))
+
 	b := w.Done()
 	require.Equal(t, "before", string(b[:6]))
 	m, err := amqp.DecodeMap(b[6:])
 	require.NoError(t, err)
 	require.Equal(t, amqp.Map{
-		{Key: amqp.Symbol("keep"), Value: nil}, {Key: uint64(3), Value: int16(1)}, {Key: amqp.Symbol("seq"), Value: int64(-5)},
-		{Key: amqp.Symbol("at"), Value: time.UnixMilli(12).UTC()}, {Key: amqp.Symbol("s"), Value: "x"},
+		{Key: amqp.Symbol("keep"), Value: nil},
+		{Key: uint64(3), Value: int16(1)},
+		{Key: amqp.Symbol("seq"), Value: int64(-5)},
+		{Key: amqp.Symbol("at"), Value: time.UnixMilli(12).UTC()},
+		{Key: amqp.Symbol("s"), Value: "x"},
 	}, m)
 	require.NoError(t, amqp.EachPair(nil, nil))
 }
 
 func FuzzMessage(f *testing.F) {
-	for _, m := range []amqp.Message{full(), {BodyKind: amqp.BodySequence, Sequence: []amqp.List{{"a"}}}, {BodyKind: amqp.BodyValue, Value: "v"}} {
+	for _, m := range []amqp.Message{
+		full(),
+		{BodyKind: amqp.BodySequence, Sequence: []amqp.List{{"a"}}},
+		{BodyKind: amqp.BodyValue, Value: "v"},
+	} {
 		b, err := amqp.AppendMessage(nil, m)
 		require.NoError(f, err)
+
 		f.Add(b)
 	}
 

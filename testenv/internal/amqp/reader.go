@@ -222,7 +222,8 @@ func (c *Conn) onBegin(channel uint16, b *Begin) error {
 func (c *Conn) onEnd(channel uint16, s *Session) error {
 	c.mu.Lock()
 	if c.endsDue[channel] > 0 {
-		if c.endsDue[channel]--; c.endsDue[channel] == 0 {
+		c.endsDue[channel]--
+		if c.endsDue[channel] == 0 {
 			delete(c.endsDue, channel)
 		}
 		c.mu.Unlock()

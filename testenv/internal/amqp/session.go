@@ -138,7 +138,8 @@ func (s *Session) onFlow(f *Flow) error {
 	s.pumpLocked()
 	var l *Link
 	if f.Handle != nil {
-		if l = s.links[*f.Handle]; l == nil {
+		l = s.links[*f.Handle]
+		if l == nil {
 			due := s.detachesDue[*f.Handle] > 0
 			c.mu.Unlock()
 			if !due {
@@ -194,7 +195,8 @@ func (s *Session) onTransfer(t *Transfer) error {
 	}
 
 	s.nextIncoming++
-	if s.sinceFlow++; s.sinceFlow >= c.cfg.Window/2 {
+	s.sinceFlow++
+	if s.sinceFlow >= c.cfg.Window/2 {
 		s.flowLocked(nil)
 	}
 
@@ -237,7 +239,8 @@ func (s *Session) onDisposition(d *Disposition) error {
 	}
 
 	for _, dec := range s.decisions(d.First, last) {
-		dec.State, dec.Settled = d.State, d.Settled
+		dec.State = d.State
+		dec.Settled = d.Settled
 		s.conn.cfg.Handler.Decided(s, dec)
 	}
 
@@ -284,7 +287,8 @@ func (s *Session) onDetach(d *Detach) error {
 	c := s.conn
 	c.mu.Lock()
 	if s.detachesDue[d.Handle] > 0 {
-		if s.detachesDue[d.Handle]--; s.detachesDue[d.Handle] == 0 {
+		s.detachesDue[d.Handle]--
+		if s.detachesDue[d.Handle] == 0 {
 			delete(s.detachesDue, d.Handle)
 		}
 		c.mu.Unlock()

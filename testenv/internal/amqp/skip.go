@@ -31,7 +31,8 @@ func (r *Reader) skip() error {
 }
 
 func (r *Reader) skipBody(code byte) error {
-	if r.budget--; r.budget < 0 {
+	r.budget--
+	if r.budget < 0 {
 		return malformed("more values than bytes")
 	}
 

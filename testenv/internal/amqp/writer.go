@@ -58,7 +58,8 @@ func (c *Conn) swapBuffer(empty []byte) []byte {
 // flush sends what is left within the grace period and closes the net.Conn, which also ends the
 // reader.
 func (c *Conn) flush(buf []byte) {
-	if buf = c.swapBuffer(buf); len(buf) > 0 {
+	buf = c.swapBuffer(buf)
+	if len(buf) > 0 {
 		_ = c.nc.SetWriteDeadline(time.Now().Add(closeGrace))
 		_, _ = c.nc.Write(buf) // the connection ends anyway
 	}

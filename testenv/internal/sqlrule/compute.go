@@ -16,7 +16,7 @@ func compare(op string, a, b any) any {
 		order, ok = cmp.Compare(x, y), same
 	case bool:
 		y, same := b.(bool)
-		if order = 0; x != y {
+		if x != y {
 			order = 1
 		}
 		ok = same && (op == "=" || op == "<>" || op == "!=")

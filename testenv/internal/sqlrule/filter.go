@@ -148,7 +148,8 @@ const maxDepth = 64
 
 // nested runs a recursive production under the depth limit.
 func (p *parser) nested(f func() (node, error)) (node, error) {
-	if p.depth++; p.depth > maxDepth {
+	p.depth++
+	if p.depth > maxDepth {
 		return node{}, p.errorf(p.peek(), "nested more than %d levels", maxDepth)
 	}
 	defer func() { p.depth-- }()

@@ -80,7 +80,9 @@ func next(s string, at int) (token, int, error) {
 		return token{parameter, rest[:n], at}, n, nil
 	}
 
-	for _, sym := range []string{"<>", "!=", ">=", "<=", "=", ">", "<", "+", "-", "*", "/", "%", "(", ")", ",", ".", ";"} {
+	for _, sym := range []string{
+		"<>", "!=", ">=", "<=", "=", ">", "<", "+", "-", "*", "/", "%", "(", ")", ",", ".", ";",
+	} {
 		if strings.HasPrefix(rest, sym) {
 			return token{symbol, sym, at}, len(sym), nil
 		}

@@ -136,6 +136,17 @@ func TestSplit_PreservesBytes(t *testing.T) {
 	}
 }
 
+func TestSplit_JoinsInterruptedBody(t *testing.T) {
+	const first, footer, rest = "005375a00101", "005378c10100", "005375a00102005375a00103"
+	encoded, err := hex.DecodeString(first + footer + rest)
+	require.NoError(t, err)
+
+	s, err := amqp.Split(encoded)
+	require.NoError(t, err)
+	require.Equal(t, first+rest, hex.EncodeToString(s.Body))
+	require.Equal(t, first+footer+rest, hex.EncodeToString(encoded), "the input is unchanged")
+}
+
 func b2i(b bool) int {
 	if b {
 		return 1

@@ -20,7 +20,6 @@ type Sections struct {
 func Split(b []byte) (Sections, error) {
 	var s Sections
 	r := NewReader(b)
-	bodyEnd := 0
 	for r.Len() > 0 {
 		start := len(b) - r.Len()
 		d, err := r.descriptor()
@@ -39,8 +38,7 @@ func Split(b []byte) (Sections, error) {
 			return Sections{}, err
 		}
 		if descData <= d && d <= descValue {
-			s.join(b, start, end, bodyEnd)
-			bodyEnd = end
+			s.join(b[start:end:end])
 		}
 	}
 
@@ -69,13 +67,14 @@ func (s *Sections) has(descriptor uint64) bool {
 	return false
 }
 
-// join appends a section to the body. It copies only if the sections are not adjacent.
-func (s *Sections) join(b []byte, start, end, bodyEnd int) {
-	if len(s.Body) == 0 || bodyEnd == start {
-		s.Body = b[start-len(s.Body) : end : end]
+// join appends a section to the body. A single section is not copied. It must have no spare
+// capacity, so that a later append cannot overwrite the input.
+func (s *Sections) join(section []byte) {
+	if s.Body == nil {
+		s.Body = section
 		return
 	}
-	s.Body = append(s.Body[:len(s.Body):len(s.Body)], b[start:end]...)
+	s.Body = append(s.Body, section...)
 }
 
 // checkSection reads the value of a section and checks its kind.

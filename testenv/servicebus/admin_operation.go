@@ -114,6 +114,7 @@ func (b *Broker) updateLocked(a adminRequest, e *entity) adminReply {
 
 	r := &settingsReader{broker: b, d: a.description, existing: e}
 	cfg := r.settings(e.cfg)
+	status := r.status(e.status)
 	for name, changed := range map[string]bool{
 		"RequiresSession":            cfg.RequiresSession != e.cfg.RequiresSession,
 		"RequiresDuplicateDetection": cfg.RequiresDuplicateDetection != e.cfg.RequiresDuplicateDetection,
@@ -131,7 +132,7 @@ func (b *Broker) updateLocked(a adminRequest, e *entity) adminReply {
 
 	e.cfg = cfg
 	e.details = r.details()
-	e.status = r.status(e.status)
+	e.status = status
 	e.updated = time.Now()
 	e.duplicates.window = cfg.DuplicateDetectionHistoryTimeWindow
 	return adminReply{status: http.StatusOK, body: b.entityEntryLocked(e), after: func() {

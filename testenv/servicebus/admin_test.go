@@ -238,6 +238,10 @@ func TestAdmin_RejectsInvalidRequests(t *testing.T) {
 			_, err := c.UpdateQueue(ctx, "nowhere", admin.QueueProperties{}, nil)
 			return err
 		}, want: "404 Not Found"},
+		"update with an unknown status": {do: func(ctx context.Context, c *admin.Client) error {
+			_, err := c.UpdateQueue(ctx, "orders", admin.QueueProperties{Status: new(admin.EntityStatus("Off"))}, nil)
+			return err
+		}, want: `Status: "Off" is not one of`},
 		"subscription on a queue": {do: func(ctx context.Context, c *admin.Client) error {
 			_, err := c.CreateSubscription(ctx, "orders", "s", nil)
 			return err

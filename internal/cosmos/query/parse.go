@@ -2,6 +2,7 @@ package query
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -331,7 +332,7 @@ func (p *parser) bind(q *Query) error {
 	}
 	for i, it := range q.items {
 		if it.name == "" {
-			q.items[i].name = "$" + string(rune('1'+i))
+			q.items[i].name = "$" + strconv.Itoa(i+1)
 		}
 	}
 	return nil

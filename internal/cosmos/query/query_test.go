@@ -132,6 +132,14 @@ func TestProject_AppliesSelectClause(t *testing.T) {
 	}
 }
 
+func TestProject_NumbersTenthUnnamedValue(t *testing.T) {
+	q, err := query.Parse("SELECT 1, 2, 3, 4, 5, 6, 7, 8, 9, 10 FROM c")
+	require.NoError(t, err)
+
+	v, _ := q.Project(object(t, `{}`), nil)
+	require.Contains(t, jsondoc.String(v), `"$10":10`)
+}
+
 func TestCompare_OrdersByType(t *testing.T) {
 	docs := []*jsondoc.Object{
 		object(t, `{"id":"string","v":"a"}`),

@@ -144,7 +144,7 @@ func TestTorture_RealWorkerKeepsInvariants(t *testing.T) {
 	require.Regexp(t, regexp.MustCompile(`workers\s+\d+  [1-9]\d* killed`), out)
 	require.Regexp(t, regexp.MustCompile(`faults\s+[1-9]`), out)
 	require.Regexp(t, regexp.MustCompile(`[1-9]\d*  +0  A document is changed in one transaction with the record`), out)
-	require.Contains(t, out, "Every promise was kept. Seed 1.")
+	require.Contains(t, out, "All invariants held. Seed 1.")
 }
 
 func TestTorture_DetectsLostMessages(t *testing.T) {
@@ -152,7 +152,7 @@ func TestTorture_DetectsLostMessages(t *testing.T) {
 	environ := append(os.Environ(), roleVariable+"=lossy")
 	code, out, errs := call(t, t.Context(), environ, withFakeWorkers("torture", "--minutes", "0.02", "--seed", "1")...)
 	require.Equal(t, exitFailure, code)
-	require.Contains(t, errs, "broken promise", out)
+	require.Contains(t, errs, "invariant violated", out)
 	require.Contains(t, errs, "Repeat with: devenv torture --minutes 0.02 --seed 1")
 
 	kept := regexp.MustCompile(`the history is in (\S+)`).FindStringSubmatch(errs)

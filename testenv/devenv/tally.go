@@ -19,7 +19,7 @@ type tally struct {
 	deliveries, maxDelivery  int
 	killed, stopped, started int
 	faults                   int
-	promises                 history.Report
+	invariants               history.Report
 }
 
 // add adds a round whose workers have ended.
@@ -61,11 +61,11 @@ func (t *tally) add(r *round, run traffic.Run, report history.Report) {
 	}
 
 	t.faults += r.Faults.Applied()
-	for i, p := range t.promises {
+	for i, p := range t.invariants {
 		report[i].Checked += p.Checked
 	}
 
-	t.promises = report
+	t.invariants = report
 }
 
 // print writes the report. A tally without a round prints nothing.
@@ -83,8 +83,8 @@ func (t *tally) print(w io.Writer) {
 	fmt.Fprintf(w, "deliveries     %7d  at most %d of one message\n", t.deliveries, t.maxDelivery)
 	fmt.Fprintf(w, "faults         %7d\n", t.faults)
 	fmt.Fprintf(w, "workers        %7d  %d killed, %d stopped\n\n", t.started, t.killed, t.stopped)
-	fmt.Fprintf(w, "checked  broken  promise\n")
-	for _, p := range t.promises {
+	fmt.Fprintf(w, "checked  failed  invariant\n")
+	for _, p := range t.invariants {
 		fmt.Fprintf(w, "%7d  %6d  %s\n", p.Checked, len(p.Broken), p.Sentence)
 	}
 }

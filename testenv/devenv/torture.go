@@ -92,13 +92,13 @@ func runTorture(ctx context.Context, o tortureOptions, sys system) error {
 	sys.printLine("Torture with seed %d for %v: %d workers, %d messages per second.", o.seed, duration,
 		o.workers, o.rate)
 	var sum tally
-	broken := o.rounds(ctx, duration, sys, &sum)
+	failure := o.rounds(ctx, duration, sys, &sum)
 	sum.print(sys.stdout)
-	if broken != nil {
-		return fmt.Errorf("%w\nRepeat with: devenv torture --minutes %v --seed %d", broken, o.minutes, o.seed)
+	if failure != nil {
+		return fmt.Errorf("%w\nRepeat with: devenv torture --minutes %v --seed %d", failure, o.minutes, o.seed)
 	}
 
-	sys.printLine("\nEvery promise was kept. Seed %d.", o.seed)
+	sys.printLine("\nAll invariants held. Seed %d.", o.seed)
 	return nil
 }
 

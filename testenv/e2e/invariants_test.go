@@ -21,14 +21,14 @@ func TestInvariants_DetectInjectedBugs(t *testing.T) {
 	}{
 		{
 			name: "completes without writing",
-			want: "learnt nothing of document",
+			want: "without writing or reading document",
 			wrap: withCommit(func(context.Context, worker.Store, worker.Commit) (worker.Outcome, error) {
 				return worker.Outcome{Created: true}, nil
 			}),
 		},
 		{
 			name: "treats conflicts as duplicates",
-			want: "although something else is stored",
+			want: "although different content is stored",
 			wrap: withCommit(func(ctx context.Context, s worker.Store, c worker.Commit) (worker.Outcome, error) {
 				o, err := s.Commit(ctx, c)
 				if o.Existing != nil {
@@ -39,7 +39,7 @@ func TestInvariants_DetectInjectedBugs(t *testing.T) {
 		},
 		{
 			name: "treats duplicates as conflicts",
-			want: "although it is just what is stored",
+			want: "although it equals the stored content",
 			wrap: withCommit(func(ctx context.Context, s worker.Store, c worker.Commit) (worker.Outcome, error) {
 				o, err := s.Commit(ctx, c)
 				if o.Existing != nil && o.Existing.Fingerprint != nil {
@@ -58,7 +58,7 @@ func TestInvariants_DetectInjectedBugs(t *testing.T) {
 		},
 		{
 			name: "writes lines under separate keys",
-			want: "nobody sent",
+			want: "never sent",
 			wrap: withCommit(func(ctx context.Context, s worker.Store, c worker.Commit) (worker.Outcome, error) {
 				for _, d := range c.Documents[1:] {
 					line := c

@@ -8,102 +8,94 @@ import (
 	"time"
 )
 
-// Expect says what a run must have come to, beyond what always holds. The zero value fits every
-// run.
+// Expect configures the invariants for one run. The zero value expects a consumer that only creates
+// documents.
 type Expect struct {
-	// Drained tells that the run was given the time to end. Then every message that was sent must
-	// have ended too.
+	// Drained is true if the run had time to finish, so every message must have been settled.
 	Drained bool
-	// DocumentID gives the id of the document whose creation decides for a MessageId. Defaults to
-	// the MessageId itself.
+	// DocumentID returns the document that proves a MessageId was committed. The default is the
+	// MessageId itself.
 	DocumentID func(messageID string) string
-	// Carrier gives, for a MessageId, a further document that says the same where both were created
-	// together: a read of it is a judgement when a read of the first came to nothing, as at a
-	// replica that lags behind. Empty means that there is none.
+	// Carrier returns another document that carries the same record, or "". If both were created
+	// together, reading it also proves the commit after a lagging replica missed the first.
 	Carrier func(messageID string) string
-	// Guard gives, for a further document of a message, the id of the document together with which
-	// it must be created. Defaults to none: every document stands for itself.
-	Guard func(documentID string) (guard string, further bool)
-	// Ignored reports whether a MessageId stands for nothing: its messages are completed without a
-	// judgement, and no document may be made of them. Defaults to none.
+	// Guard reports whether a document is a part, and returns the document that must be created in
+	// the same transaction. By default there are no parts.
+	Guard func(documentID string) (guard string, isPart bool)
+	// Ignored reports whether a message must be completed without storing anything. By default none
+	// is.
 	Ignored func(messageID string) bool
-	// Changes says how a document may change after its creation. Defaults to not at all.
+	// Changes returns how a document may change after its creation. The default is [Never].
 	Changes func(documentID string) Change
-	// Record reports whether a document is the inbox record of a message. Defaults to none.
+	// Record reports whether a document is an inbox record. By default none is.
 	Record func(documentID string) bool
-	// InProgress reports whether a document is a record in progress, which says nothing yet: see
-	// [WithoutClaims]. Nil means that there are none.
+	// InProgress reports whether a document is an uncompleted claim; see [WithoutClaims]. Nil means
+	// that claims are off.
 	InProgress func(documentID string, body []byte) bool
-	// Version names a member, a number that must grow with every change of a document that has it.
-	// Empty means that there is none.
+	// Version, if set, names a numeric member that must increase with every write.
 	Version string
-	// Stored are the ids that are stored in the containers at the end, in any order. Nil means that
-	// nobody looked.
+	// Stored lists the document IDs at the end of the run, in any order. Nil skips that check.
 	Stored []string
-	// Reasons are the only reasons for which a message may be dead-lettered. Nil allows every
-	// reason.
+	// Reasons lists the allowed dead-letter reasons. Nil allows all.
 	Reasons []string
-	// Poison reports whether a MessageId is exempt from Reasons. Defaults to none.
+	// Poison reports whether a MessageId is exempt from Reasons. By default none is.
 	Poison func(messageID string) bool
-	// LockDuration is the lock duration of the queues. Zero leaves the judgement of time to the
-	// broker.
+	// LockDuration is the queues' lock duration. If zero, the broker is trusted to expire locks.
 	LockDuration time.Duration
-	// Unimplemented allows requests that the environment does not imitate.
+	// Unimplemented allows requests that the emulators do not implement.
 	Unimplemented bool
 }
 
-// Change says how a document may change after its creation.
+// Change specifies how a document may change after its creation.
 type Change int
 
-// The ways to change.
+// The change policies.
 const (
 	// Never allows no change and no deletion by a client.
 	Never Change = iota
-	// WithRecord allows a write, the creation too, only in one transaction with the creation of an
-	// inbox record.
+	// WithRecord allows a write, including the first, only in a transaction that creates an inbox
+	// record.
 	WithRecord
 	// Freely allows every write.
 	Freely
 )
 
-// A Promise is one invariant as a sentence, with how often it was at stake and how often it was
-// broken.
+// A Promise is an invariant and the result of checking it.
 type Promise struct {
 	Sentence string
-	// Checked is the number of messages, documents or events that could have broken it.
+	// Checked is the number of messages, documents or events that it applied to.
 	Checked int
 	Broken  []Violation
 }
 
-// A Violation is one case in which a promise was broken.
+// A Violation is one counterexample to an invariant.
 type Violation struct {
-	// What tells a person what happened to which message or document.
+	// What describes the violation and names the message or document.
 	What string
-	// Events are the events that show it.
+	// Events are the evidence.
 	Events []Event
 }
 
-// Report holds every promise in a fixed order.
+// A Report holds the result of every invariant, in a fixed order.
 type Report []Promise
 
-// Err returns nil when no promise was broken, and otherwise an error that names every broken
-// promise.
+// Err returns an error that lists the violated invariants, or nil.
 func (r Report) Err() error {
-	var broken []error
+	var violations []error
 	for _, p := range r {
 		if len(p.Broken) > 0 {
-			broken = append(broken, p.err())
+			violations = append(violations, p.err())
 		}
 	}
-	return errors.Join(broken...)
+	return errors.Join(violations...)
 }
 
-// maxShown bounds how many violations of one promise an error spells out.
+// maxShown limits the violations that an error lists per invariant.
 const maxShown = 5
 
 func (p Promise) err() error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "broken promise (%d of %d): %s", len(p.Broken), p.Checked, p.Sentence)
+	fmt.Fprintf(&b, "invariant violated (%d of %d): %s", len(p.Broken), p.Checked, p.Sentence)
 	for i, v := range p.Broken {
 		if i == maxShown {
 			fmt.Fprintf(&b, "\n  and %d more", len(p.Broken)-maxShown)
@@ -125,12 +117,11 @@ func positions(events []Event) string {
 	return " [" + strings.Join(parts, ", ") + "]"
 }
 
-// Check holds a whole log against every promise. It returns nil, or an error that names each broken
-// promise with the events that show it. The events must be complete and in order, as [Log.Events]
-// gives them.
+// Check verifies every invariant and returns [Report.Err]. The events must be complete and in
+// order, as [Log.Events] returns them.
 func Check(events []Event, expect Expect) error { return Examine(events, expect).Err() }
 
-// Examine is [Check] with the counts of each promise.
+// Examine is like [Check] but returns the full report.
 func Examine(events []Event, expect Expect) Report {
 	if expect.DocumentID == nil {
 		expect.DocumentID = func(messageID string) string { return messageID }
@@ -164,34 +155,31 @@ func Examine(events []Event, expect Expect) Report {
 	}
 
 	v := index(events)
-	promises := []struct {
+	invariants := []struct {
 		sentence string
 		check    func(*view, Expect) (int, []Violation)
 	}{
-		{"Every message that was sent ends completed or dead-lettered.", everyMessageEnds},
-		{"No message ends twice.", noMessageEndsTwice},
-		{
-			"A message is completed only after this very delivery found its documents created, or already there and read, or has written them.",
-			everyCompletionIsJudged,
-		},
-		{"Nothing is settled after its lock has ended.", nothingSettledAfterItsLock},
-		{"A dead letter has a reason, and one that this run may give.", everyDeadLetterHasAReason},
-		{"No document is created twice, and none is changed that must not be.", noDocumentHasTwoEffects},
+		{"Every message is completed or dead-lettered.", everyMessageIsSettled},
+		{"No message leaves its queue twice.", noMessageIsRemovedTwice},
+		{"A delivery is completed only after it wrote or read the message's commit.", completionsAreProven},
+		{"No message is settled without a valid lock.", nothingSettledAfterItsLock},
+		{"Every dead letter has an expected reason.", everyDeadLetterHasAReason},
+		{"No document is created twice, and no immutable document is changed.", noDocumentHasTwoEffects},
 		{"A document is changed in one transaction with the record of one message.", changesHaveTheirRecord},
-		{"A version never goes backwards, and never comes again.", versionsGrow},
-		{"The documents of a message are created together or not at all.", documentsAreCreatedTogether},
-		{"What is stored is exactly what was created.", storeHoldsWhatWasCreated},
-		{"Nobody asked the environment for something that it does not imitate.", nothingUnimplemented},
+		{"Versions strictly increase.", versionsGrow},
+		{"A message's documents are created atomically.", documentsAreCreatedTogether},
+		{"The store holds exactly the documents that were created.", storeMatchesCreates},
+		{"The emulators implement every request that was made.", nothingUnimplemented},
 	}
 
 	var r Report
-	for _, p := range promises {
-		checked, broken := p.check(v, expect)
-		r = append(r, Promise{Sentence: p.sentence, Checked: checked, Broken: broken})
+	for _, p := range invariants {
+		checked, violations := p.check(v, expect)
+		r = append(r, Promise{Sentence: p.sentence, Checked: checked, Broken: violations})
 	}
 
 	return r
 }
 
-// IsManifest reports whether a document belongs to the consumer manifest, and so to no message.
+// IsManifest reports whether a document belongs to the consumer manifest rather than a message.
 func IsManifest(documentID string) bool { return strings.HasPrefix(documentID, "~manifest.") }

@@ -5,10 +5,9 @@ import (
 	"slices"
 )
 
-// WithoutClaims returns what the events would be if nobody claimed a message before its effects:
-// the writes of a record in progress are left out, the write that completes it creates it, and a
-// read of it finds nothing meanwhile. Open are the records that are still in progress in the end.
-// InProgress tells from the id and the body of a document whether it is such a record.
+// WithoutClaims rewrites a history as if claims were off: claim writes are dropped, reads of a
+// claim return 404, and the write that completes a claim creates the record. It also returns the
+// claims that were never completed. inProgress reports whether a document is a claim.
 func WithoutClaims(events []Event, inProgress func(id string, body []byte) bool) (rest []Event, open map[string]bool) {
 	open = map[string]bool{}
 	rest = make([]Event, len(events))
@@ -24,10 +23,12 @@ func WithoutClaims(events []Event, inProgress func(id string, body []byte) bool)
 	return rest, open
 }
 
-// withoutClaim is one event that writes.
+// withoutClaim rewrites one write event and updates open.
 func withoutClaim(e Event, open map[string]bool, inProgress func(id string, body []byte) bool) Event {
 	writes := e.Writes
-	e.Writes, e.Documents = nil, slices.Clone(e.Documents)
+	e.Writes = nil
+	e.Documents = slices.Clone(e.Documents)
+
 	for _, w := range writes {
 		if inProgress(w.ID, w.Body) {
 			open[w.ID] = true
@@ -36,7 +37,8 @@ func withoutClaim(e Event, open map[string]bool, inProgress func(id string, body
 		}
 		if open[w.ID] {
 			delete(open, w.ID)
-			if w.Created = true; e.Op != ExecuteBatch {
+			w.Created = true
+			if e.Op != ExecuteBatch {
 				e.Op = CreateDocument
 			} else {
 				e.Documents = append(e.Documents, w.ID)
@@ -47,7 +49,8 @@ func withoutClaim(e Event, open map[string]bool, inProgress func(id string, body
 	}
 
 	if len(e.Writes) == 0 {
-		e.Effect, e.Status = false, 0
+		e.Effect = false
+		e.Status = 0
 	}
 
 	return e

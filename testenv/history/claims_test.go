@@ -10,18 +10,23 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// claims is what holds where the records of messages are claimed first.
-var claims = history.Expect{Record: isRecord, DocumentID: func(id string) string { return "r" + id }, Stored: []string{"r1"},
-	InProgress: func(id string, body []byte) bool { return isRecord(id) && strings.Contains(string(body), "claimed") }}
+// claims describes a consumer that claims each message.
+var claims = history.Expect{
+	Record:     isRecord,
+	DocumentID: func(id string) string { return "r" + id },
+	Stored:     []string{"r1"},
+	InProgress: func(id string, body []byte) bool { return isRecord(id) && strings.Contains(string(body), "claimed") },
+}
 
-// record is a write of the record of message 1.
+// record returns a write of the inbox record of message 1.
 func record(op, body string, created bool) history.Event {
 	e := store(op, "r1", 201)
-	e.Effect, e.Writes = true, []history.Write{{ID: "r1", Created: created, Body: json.RawMessage(body)}}
+	e.Effect = true
+	e.Writes = []history.Write{{ID: "r1", Created: created, Body: json.RawMessage(body)}}
 	return e
 }
 
-func TestAClaimSaysNothingUntilItIsCompleted(t *testing.T) {
+func TestCheck_ClaimIsNotACommit(t *testing.T) {
 	sent := []history.Event{broker(history.Send, "1", 1, ""), broker(history.Lock, "1", 1, "L1")}
 	claimed, done := record(history.CreateDocument, `"claimed"`, true), record(history.ReplaceDocument, `"done"`, false)
 	again := record(history.ReplaceDocument, `"claimed"`, false)
@@ -30,9 +35,21 @@ func TestAClaimSaysNothingUntilItIsCompleted(t *testing.T) {
 		events []history.Event
 		want   string
 	}{
-		{"completed after its claim was completed", []history.Event{claimed, again, done, broker(history.Complete, "1", 1, "L1")}, ""},
-		{"completed under its claim", []history.Event{claimed, broker(history.Complete, "1", 1, "L1")}, "learnt nothing of document r1"},
-		{"completed after a read of a claim", []history.Event{claimed, store(history.ReadDocument, "r1", 200), broker(history.Complete, "1", 1, "L1")}, "learnt nothing"},
+		{
+			"completed after its claim was completed",
+			[]history.Event{claimed, again, done, broker(history.Complete, "1", 1, "L1")},
+			"",
+		},
+		{
+			"completed under its claim",
+			[]history.Event{claimed, broker(history.Complete, "1", 1, "L1")},
+			"without writing or reading document r1",
+		},
+		{
+			"completed after a read of a claim",
+			[]history.Event{claimed, store(history.ReadDocument, "r1", 200), broker(history.Complete, "1", 1, "L1")},
+			"without writing or reading",
+		},
 		{"not completed, and claimed to the end", []history.Event{claimed, again}, ""},
 		{"claimed once more after it was completed", []history.Event{claimed, done, again, done}, "created twice"},
 		{"changed after it was completed", []history.Event{claimed, done, done}, "was overwritten or changed"},

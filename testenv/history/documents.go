@@ -9,8 +9,8 @@ import (
 // document identifies a document in a container.
 type document struct{ entity, partition, id string }
 
-func noDocumentHasTwoEffects(v *view, expect Expect) (checked int, broken []Violation) {
-	standing := map[document]Event{}
+func noDocumentHasTwoEffects(v *view, expect Expect) (checked int, violations []Violation) {
+	existing := map[document]Event{}
 	for _, e := range v.events {
 		if !e.Effect {
 			continue
@@ -19,31 +19,31 @@ func noDocumentHasTwoEffects(v *view, expect Expect) (checked int, broken []Viol
 		for _, id := range created(e) {
 			checked++
 			at := document{e.Entity, e.Partition, id}
-			if before, ok := standing[at]; ok {
-				broken = append(broken,
+			if before, ok := existing[at]; ok {
+				violations = append(violations,
 					Violation{What: fmt.Sprintf("document %q was created twice", id), Events: []Event{before, e}})
 			}
-			standing[at] = e
+			existing[at] = e
 		}
 
 		if e.Op == DeleteDocument || e.Op == ExpireDocument {
-			delete(standing, document{e.Entity, e.Partition, e.Key})
+			delete(existing, document{e.Entity, e.Partition, e.Key})
 			continue
 		}
 
 		for _, id := range changed(e) {
 			checked++
 			if expect.Changes(id) == Never {
-				broken = append(broken,
+				violations = append(violations,
 					Violation{What: fmt.Sprintf("document %q was overwritten or changed", id), Events: []Event{e}})
 			}
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
-// changed are the ids of the documents that an event changed, replaced or deleted.
+// changed returns the IDs of the existing documents that an event modified or deleted.
 func changed(e Event) []string {
 	switch {
 	case !e.Effect || e.Note == Seeded:
@@ -62,10 +62,9 @@ func changed(e Event) []string {
 	return ids
 }
 
-// changesHaveTheirRecord holds that whatever is written to a document that changes is written
-// together with a new inbox record: then the record proves the change, and forbids to make it
-// again.
-func changesHaveTheirRecord(v *view, expect Expect) (checked int, broken []Violation) {
+// changesHaveTheirRecord checks that each change commits with a new inbox record, which proves the
+// change and prevents a repeat.
+func changesHaveTheirRecord(v *view, expect Expect) (checked int, violations []Violation) {
 	for _, e := range v.events {
 		if !e.Effect || e.Note == Seeded {
 			continue
@@ -74,27 +73,23 @@ func changesHaveTheirRecord(v *view, expect Expect) (checked int, broken []Viola
 			if expect.Changes(w.ID) != WithRecord {
 				continue
 			}
+
 			checked++
-			if n := len(
-				slices.DeleteFunc(slices.Clone(created(e)), func(id string) bool { return !expect.Record(id) }),
-			); n != 1 {
-				broken = append(
-					broken,
-					Violation{
-						What:   fmt.Sprintf("document %q was written with %d new records", w.ID, n),
-						Events: []Event{e},
-					},
-				)
+			records := slices.DeleteFunc(slices.Clone(created(e)), func(id string) bool { return !expect.Record(id) })
+			if len(records) != 1 {
+				violations = append(violations, Violation{
+					What:   fmt.Sprintf("document %q was written with %d new records", w.ID, len(records)),
+					Events: []Event{e},
+				})
 			}
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
-// versionsGrow holds that each write of a document with a version has a greater one than the write
-// before.
-func versionsGrow(v *view, expect Expect) (checked int, broken []Violation) {
+// versionsGrow checks that every write of a versioned document increases its version.
+func versionsGrow(v *view, expect Expect) (checked int, violations []Violation) {
 	if expect.Version == "" {
 		return 0, nil
 	}
@@ -109,22 +104,19 @@ func versionsGrow(v *view, expect Expect) (checked int, broken []Violation) {
 			checked++
 			at := document{e.Entity, e.Partition, w.ID}
 			if before, known := newest[at]; known && now <= before {
-				broken = append(
-					broken,
-					Violation{
-						What:   fmt.Sprintf("document %q went from version %v to %v", w.ID, before, now),
-						Events: []Event{e},
-					},
-				)
+				violations = append(violations, Violation{
+					What:   fmt.Sprintf("document %q went from version %v to %v", w.ID, before, now),
+					Events: []Event{e},
+				})
 			}
 			newest[at] = now
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
-// version is the number that a document has as a member.
+// version returns a numeric member of a document.
 func version(body []byte, member string) (n float64, ok bool) {
 	var members map[string]any
 	if json.Unmarshal(body, &members) != nil {
@@ -134,36 +126,36 @@ func version(body []byte, member string) (n float64, ok bool) {
 	return n, ok
 }
 
-// documentsAreCreatedTogether holds that a further document is created in the same event as its
-// guard, and that every batch is stored as a whole.
-func documentsAreCreatedTogether(v *view, expect Expect) (checked int, broken []Violation) {
+// documentsAreCreatedTogether checks that each part is created in the same event as its parent, and
+// that every batch is fully stored.
+func documentsAreCreatedTogether(v *view, expect Expect) (checked int, violations []Violation) {
 	for _, e := range v.events {
 		ids := created(e)
 		for _, id := range ids {
-			guard, further := expect.Guard(id)
-			if !further {
+			guard, isPart := expect.Guard(id)
+			if !isPart {
 				continue
 			}
 			checked++
 			if !slices.Contains(ids, guard) {
-				broken = append(broken,
+				violations = append(violations,
 					Violation{What: fmt.Sprintf("document %q was created without %q", id, guard), Events: []Event{e}})
 			}
 		}
 	}
 
 	more, parts := batchesAreWhole(v, expect)
-	return checked + more, append(broken, parts...)
+	return checked + more, append(violations, parts...)
 }
 
-// batchesAreWhole compares every batch with what is stored at the end.
-func batchesAreWhole(v *view, expect Expect) (checked int, broken []Violation) {
+// batchesAreWhole compares every batch with the final documents.
+func batchesAreWhole(v *view, expect Expect) (checked int, violations []Violation) {
 	if expect.Stored == nil {
 		return 0, nil
 	}
 
 	stored := set(expect.Stored)
-	gone := goneDocuments(v)
+	gone := deletedDocuments(v)
 	for _, e := range v.events {
 		ids := created(e)
 		if e.Op != ExecuteBatch || len(ids) == 0 {
@@ -179,31 +171,29 @@ func batchesAreWhole(v *view, expect Expect) (checked int, broken []Violation) {
 		}
 
 		if found != len(ids) {
-			broken = append(
-				broken,
-				Violation{
-					What:   fmt.Sprintf("of the %d documents of %q only %d are there", len(ids), e.Key, found),
-					Events: []Event{e},
-				},
-			)
+			violations = append(violations, Violation{
+				What:   fmt.Sprintf("only %d of the %d documents of %q are stored", found, len(ids), e.Key),
+				Events: []Event{e},
+			})
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
-func storeHoldsWhatWasCreated(v *view, expect Expect) (checked int, broken []Violation) {
+func storeMatchesCreates(v *view, expect Expect) (checked int, violations []Violation) {
 	if expect.Stored == nil {
 		return 0, nil
 	}
 
-	stored, gone := set(expect.Stored), goneDocuments(v)
+	stored, gone := set(expect.Stored), deletedDocuments(v)
 	wanted := map[string]bool{}
 	for _, e := range v.events {
 		for _, id := range created(e) {
-			if checked++; !stored[id] && !gone[id] {
-				broken = append(broken,
-					Violation{What: fmt.Sprintf("document %q was created and is not there", id), Events: []Event{e}})
+			checked++
+			if !stored[id] && !gone[id] {
+				violations = append(violations,
+					Violation{What: fmt.Sprintf("document %q was created but is missing", id), Events: []Event{e}})
 			}
 			wanted[id] = true
 		}
@@ -211,11 +201,14 @@ func storeHoldsWhatWasCreated(v *view, expect Expect) (checked int, broken []Vio
 
 	for _, id := range expect.Stored {
 		if !wanted[id] {
-			broken = append(broken, Violation{What: fmt.Sprintf("document %q is there and nobody created it", id)})
+			violations = append(
+				violations,
+				Violation{What: fmt.Sprintf("document %q is stored but was never created", id)},
+			)
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
 func set(ids []string) map[string]bool {
@@ -226,8 +219,8 @@ func set(ids []string) map[string]bool {
 	return m
 }
 
-// goneDocuments are those that were deleted or have expired at some time.
-func goneDocuments(v *view) map[string]bool {
+// deletedDocuments returns the IDs that were ever deleted or expired.
+func deletedDocuments(v *view) map[string]bool {
 	gone := map[string]bool{}
 	for _, e := range v.events {
 		if e.Effect && (e.Op == DeleteDocument || e.Op == ExpireDocument) {
@@ -242,13 +235,13 @@ func goneDocuments(v *view) map[string]bool {
 	return gone
 }
 
-func nothingUnimplemented(v *view, expect Expect) (checked int, broken []Violation) {
+func nothingUnimplemented(v *view, expect Expect) (checked int, violations []Violation) {
 	for _, e := range v.events {
 		checked++
 		if !expect.Unimplemented && (e.Op == Refused || e.Op == RefusedByCosmos) {
-			broken = append(broken,
+			violations = append(violations,
 				Violation{What: fmt.Sprintf("not implemented: %s %s", e.Entity, e.Error), Events: []Event{e}})
 		}
 	}
-	return checked, broken
+	return checked, violations
 }

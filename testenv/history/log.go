@@ -1,9 +1,7 @@
-// Package history records what happened in the embedded environment and checks the promises against
-// it.
+// Package history records the operations of the emulators and checks invariants against them.
 //
-// The emulators append an [Event] for every effect and for every refusal. A [Log] is safe for
-// concurrent use; a nil *Log records nothing. [Check] holds a whole log against the invariants that
-// every run must keep.
+// The emulators append an [Event] for every effect and every rejected request. A [Log] is safe for
+// concurrent use, and a nil *Log records nothing. [Check] verifies a complete log.
 package history
 
 import (
@@ -14,10 +12,9 @@ import (
 	"time"
 )
 
-// An Event is one thing that happened in an emulator.
+// An Event is one operation in an emulator.
 type Event struct {
-	// Seq is the position in the log, from 1. The order of two events is the order of their
-	// effects.
+	// Seq is the position in the log, from 1. Events are in the order in which they took effect.
 	Seq int       `json:"seq"`
 	At  time.Time `json:"at"`
 	// Op is the operation: "servicebus.complete", "cosmosdb.create".
@@ -30,44 +27,41 @@ type Event struct {
 	Partition string `json:"partition,omitempty"`
 	// Sequence is the broker's sequence number of the message.
 	Sequence int64 `json:"sequence,omitempty"`
-	// Session is the session of a message, or the session that the event is about.
+	// Session is the Service Bus session ID, if any.
 	Session string `json:"session,omitempty"`
-	// Lock is the lock token of the delivery, in the text form of a UUID.
+	// Lock is the delivery's lock token, as a UUID string.
 	Lock string `json:"lock,omitempty"`
-	// Delivery is the delivery count as the receiver of this delivery sees it, from 1.
+	// Delivery is the delivery count as the receiver sees it, from 1.
 	Delivery int `json:"delivery,omitempty"`
-	// Status is the HTTP status of a Cosmos DB reply, or of a management reply; 0 where there is
-	// none.
+	// Status is the status code of a Cosmos DB or management response, or 0.
 	Status    int `json:"status,omitempty"`
 	Substatus int `json:"substatus,omitempty"`
-	// Effect tells that state was changed.
+	// Effect is true if the operation changed state.
 	Effect bool `json:"effect"`
-	// Error is the condition or the text of a refusal.
+	// Error is the AMQP condition or error message of a rejected request.
 	Error string `json:"error,omitempty"`
-	// Documents are the ids that a batch created, in its order.
+	// Documents are the IDs that a batch created, in order.
 	Documents []string `json:"documents,omitempty"`
-	// Writes are the documents that were written, each as it was afterwards, in the order of the
-	// operations.
+	// Writes are the resulting documents, in operation order.
 	Writes []Write `json:"writes,omitempty"`
 	// Charge is the request charge in request units.
 	Charge float64 `json:"charge,omitempty"`
 	// Activity is the x-ms-activity-id of a Cosmos DB request.
 	Activity string `json:"activity,omitempty"`
-	// Note is for people: the dead-letter reason, the name of a fault.
+	// Note gives details, such as the dead-letter reason or the injected fault.
 	Note string `json:"note,omitempty"`
 }
 
-// Seeded is the note of an event in which no client had a part: a test or a demonstration stored
-// the document.
+// Seeded is the note of a write that a test or demo made directly, without a client.
 const Seeded = "stored without a request"
 
-// A Write is what an event made of one document.
+// A Write is an event's effect on one document.
 type Write struct {
 	ID string `json:"id"`
-	// Created tells that there was no such document before.
+	// Created is true if the document did not exist before.
 	Created bool `json:"created,omitempty"`
-	// Body is the document afterwards, as a client would read it; empty when it was deleted. It
-	// must not be changed.
+	// Body is the resulting document as a client would read it, or empty after a delete. Callers
+	// must not modify it.
 	Body json.RawMessage `json:"body,omitempty"`
 }
 
@@ -85,7 +79,7 @@ func New() *Log { return &Log{} }
 // many, for long runs.
 func NewBounded(limit int) *Log { return &Log{limit: limit} }
 
-// Add appends an event and sets its position and, when it has none, its time.
+// Add appends an event. It sets Seq, and At if that is zero.
 func (l *Log) Add(e Event) {
 	if l == nil {
 		return

@@ -6,54 +6,60 @@ import (
 	"time"
 )
 
-// describe names a message for a person.
+// describe identifies the message in a violation.
 func (m *message) describe() string {
 	return fmt.Sprintf("message %q (sequence number %d of %s)", m.key, m.sequence, m.entity)
 }
 
-func (m *message) endings() []Event {
+func (m *message) removals() []Event {
 	var found []Event
 	for _, e := range m.events {
-		if ends(e) {
+		if removes(e) {
 			found = append(found, e)
 		}
 	}
 	return found
 }
 
-func everyMessageEnds(v *view, expect Expect) (checked int, broken []Violation) {
+func everyMessageIsSettled(v *view, expect Expect) (checked int, violations []Violation) {
 	for _, m := range v.messages {
 		if !m.sent || !expect.Drained {
 			continue
 		}
 		checked++
-		endings := m.endings()
+		removals := m.removals()
 		switch {
-		case len(endings) == 0:
-			broken = append(broken,
+		case len(removals) == 0:
+			violations = append(violations,
 				Violation{What: m.describe() + " is still on the queue", Events: m.events[len(m.events)-1:]})
-		case endings[0].Op == Take || endings[0].Op == Expired:
-			broken = append(broken, Violation{What: m.describe() + " left the queue in another way", Events: endings})
+		case removals[0].Op == Take || removals[0].Op == Expired:
+			violations = append(
+				violations,
+				Violation{What: m.describe() + " was removed without settlement", Events: removals},
+			)
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
-func noMessageEndsTwice(v *view, _ Expect) (checked int, broken []Violation) {
+func noMessageIsRemovedTwice(v *view, _ Expect) (checked int, violations []Violation) {
 	for _, m := range v.messages {
-		endings := m.endings()
-		if len(endings) > 0 {
+		removals := m.removals()
+		if len(removals) > 0 {
 			checked++
 		}
-		if len(endings) > 1 {
-			broken = append(broken, Violation{What: m.describe() + " ended more than once", Events: endings})
+		if len(removals) > 1 {
+			violations = append(
+				violations,
+				Violation{What: m.describe() + " left the queue more than once", Events: removals},
+			)
 		}
 	}
-	return checked, broken
+	return checked, violations
 }
 
-func everyDeadLetterHasAReason(v *view, expect Expect) (checked int, broken []Violation) {
+func everyDeadLetterHasAReason(v *view, expect Expect) (checked int, violations []Violation) {
 	for _, m := range v.messages {
 		for _, e := range m.events {
 			if e.Op != DeadLetter || !e.Effect {
@@ -62,60 +68,57 @@ func everyDeadLetterHasAReason(v *view, expect Expect) (checked int, broken []Vi
 			checked++
 			switch {
 			case e.Note == "":
-				broken = append(broken,
+				violations = append(violations,
 					Violation{What: m.describe() + " was dead-lettered without a reason", Events: []Event{e}})
 			case expect.Poison != nil && expect.Poison(m.key):
 			case expect.Reasons != nil && !slices.Contains(expect.Reasons, e.Note):
-				broken = append(
-					broken,
-					Violation{
-						What:   fmt.Sprintf("%s was dead-lettered for %s", m.describe(), e.Note),
-						Events: []Event{e},
-					},
-				)
+				violations = append(violations, Violation{
+					What:   fmt.Sprintf("%s was dead-lettered for %s", m.describe(), e.Note),
+					Events: []Event{e},
+				})
 			}
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
-// clockSlack is the time that may lie between the broker's decision and the record of it.
+// clockSlack allows for the delay between a broker operation and its log entry.
 const clockSlack = time.Second
 
-// lockState follows the lock of one message.
+// lockState tracks the lock of one message.
 type lockState struct {
 	token string
 	since Event
 }
 
-func nothingSettledAfterItsLock(v *view, expect Expect) (checked int, broken []Violation) {
+func nothingSettledAfterItsLock(v *view, expect Expect) (checked int, violations []Violation) {
 	for _, m := range v.messages {
 		var lock lockState
 		for _, e := range m.events {
-			settled, wrong := lock.next(e, expect.LockDuration)
+			settled, problem := lock.next(e, expect.LockDuration)
 			if settled {
 				checked++
 			}
-			if wrong != "" {
-				broken = append(broken, Violation{What: m.describe() + wrong, Events: []Event{e}})
+			if problem != "" {
+				violations = append(violations, Violation{What: m.describe() + problem, Events: []Event{e}})
 			}
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
-// next takes in one event. It reports whether the event uses a lock, and what is wrong with that
-// use.
-func (l *lockState) next(e Event, duration time.Duration) (uses bool, wrong string) {
+// next applies an event. It reports whether the event uses a lock, and any problem with that use.
+func (l *lockState) next(e Event, duration time.Duration) (uses bool, problem string) {
 	if !e.Effect && e.Op != LockExpired {
 		return false, ""
 	}
 
 	switch e.Op {
 	case Lock, ReceiveDeferred:
-		l.token, l.since = e.Lock, e
+		l.token = e.Lock
+		l.since = e
 		return false, ""
 	case LockExpired:
 		l.token = ""
@@ -130,17 +133,17 @@ func (l *lockState) next(e Event, duration time.Duration) (uses bool, wrong stri
 		return false, ""
 	}
 
-	wrong = l.judge(e, duration)
+	problem = l.validate(e, duration)
 	if e.Op == Renew {
 		l.since = e
 	} else {
 		l.token = ""
 	}
 
-	return true, wrong
+	return true, problem
 }
 
-func (l *lockState) judge(e Event, duration time.Duration) string {
+func (l *lockState) validate(e Event, duration time.Duration) string {
 	switch {
 	case l.token == "":
 		return " was settled or renewed without a lock"

@@ -1,38 +1,38 @@
 package history
 
-// The operations of the embedded Service Bus.
+// The operations of the Service Bus and Cosmos DB emulators.
 const (
 	Send               = "servicebus.send"
-	Publish            = "servicebus.publish"        // arrived at a topic; each copy in a subscription is a Send there
-	Forward            = "servicebus.forward"        // moved on to another entity, which Note names; it is a Send there
+	Publish            = "servicebus.publish"        // to a topic; each subscription logs a Send
+	Forward            = "servicebus.forward"        // to the entity in Note, which logs a Send
 	DropDuplicate      = "servicebus.drop-duplicate" // dropped by duplicate detection
 	Schedule           = "servicebus.schedule"
 	CancelScheduled    = "servicebus.cancel-scheduled"
-	Lock               = "servicebus.lock" // handed to a receiver in peek-lock
-	Take               = "servicebus.take" // handed out in receive-and-delete
+	Lock               = "servicebus.lock" // delivered in peek-lock mode
+	Take               = "servicebus.take" // delivered in receive-and-delete mode
 	Renew              = "servicebus.renew"
 	Complete           = "servicebus.complete"
 	Abandon            = "servicebus.abandon"
-	DeadLetter         = "servicebus.dead-letter" // by a receiver, by expiry or by the delivery limit; Note has the reason
+	DeadLetter         = "servicebus.dead-letter" // by a receiver or the broker; Note has the reason
 	Defer              = "servicebus.defer"
 	Release            = "servicebus.release"
 	LockExpired        = "servicebus.lock-expired"
-	Expired            = "servicebus.expired" // time to live ended and the message was dropped
+	Expired            = "servicebus.expired" // dropped after its time to live
 	Peek               = "servicebus.peek"
 	ReceiveDeferred    = "servicebus.receive-deferred"
-	AcceptSession      = "servicebus.accept-session" // the key of this one and the next is the session id
-	RenewSession       = "servicebus.renew-session"
-	ReleaseSession     = "servicebus.release-session" // the receiver has gone
+	AcceptSession      = "servicebus.accept-session"  // Key is the session ID
+	RenewSession       = "servicebus.renew-session"   // Key is the session ID
+	ReleaseSession     = "servicebus.release-session" // the receiver detached
 	SessionLockExpired = "servicebus.session-lock-expired"
 	GetSessionState    = "servicebus.get-session-state"
 	SetSessionState    = "servicebus.set-session-state"
 	ListSessions       = "servicebus.list-sessions"
-	ManageRules        = "servicebus.rules"      // rules of a subscription; Note says which was added or removed
+	ManageRules        = "servicebus.rules"      // Note names the added or removed subscription rule
 	Administer         = "servicebus.administer" // over HTTP; Note has the method
 	Attach             = "servicebus.attach"
 	PutToken           = "servicebus.put-token"
 	Connect            = "servicebus.connect"
-	Refused            = "servicebus.refused" // something the emulator does not implement
+	Refused            = "servicebus.refused" // an unimplemented request
 	RefusedByCosmos    = "cosmosdb.refused"
 	ReadAccount        = "cosmosdb.account"
 	ReadDocument       = "cosmosdb.read"

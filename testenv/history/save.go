@@ -5,9 +5,8 @@ import (
 	"os"
 )
 
-// Verify is [Check] of a whole log that keeps the evidence: when a promise is broken, the history
-// is written to a new file in dir (the system's folder for temporary files when empty), and the
-// error names that file and the seed.
+// Verify runs [Check] on a log. On a violation it calls [Save] and adds the file name and the seed
+// to the error.
 func Verify(l *Log, expect Expect, seed uint64, dir string) error {
 	err := Check(l.Events(), expect)
 	if err == nil {
@@ -20,16 +19,18 @@ func Verify(l *Log, expect Expect, seed uint64, dir string) error {
 	return fmt.Errorf("%w\nseed %d; the history is in %s", err, seed, name)
 }
 
-// Save writes the log as JSON lines to a new file in dir and returns its name. An empty dir stands
-// for the system's folder for temporary files.
+// Save writes the log as JSON Lines to a new file in dir and returns its name. An empty dir means
+// [os.TempDir].
 func Save(l *Log, dir string) (name string, err error) {
 	f, err := os.CreateTemp(dir, "history-*.jsonl")
 	if err != nil {
 		return "", err
 	}
+
 	_, err = l.WriteTo(f)
-	if closed := f.Close(); err == nil {
-		err = closed
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
 	}
+
 	return f.Name(), err
 }

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// view is a log sorted by the things that the events are about.
+// A view indexes a log by message and by document.
 type view struct {
 	events    []Event
 	messages  []*message
-	documents map[string][]Event // by document id: writes, refused creates and reads, in order
+	documents map[string][]Event // writes, failed creates and reads, by document ID
 }
 
 // message is one message in one queue, with its events in order.
@@ -22,8 +22,8 @@ type message struct {
 	events   []Event
 }
 
-// place identifies a message: a dead letter keeps its sequence number in another entity.
-type place struct {
+// messageKey identifies a message: a dead letter keeps its sequence number in another entity.
+type messageKey struct {
 	entity   string
 	sequence int64
 }
@@ -35,7 +35,7 @@ func (m *message) dead() bool { return strings.HasSuffix(m.entity, deadLetterSuf
 
 func index(events []Event) *view {
 	v := &view{events: events, documents: map[string][]Event{}}
-	messages := map[place]*message{}
+	messages := map[messageKey]*message{}
 	for _, e := range events {
 		if strings.HasPrefix(e.Op, "servicebus.") && e.Sequence != 0 {
 			v.addMessageEvent(messages, e)
@@ -45,8 +45,8 @@ func index(events []Event) *view {
 	return v
 }
 
-func (v *view) addMessageEvent(messages map[place]*message, e Event) {
-	at := place{strings.ToLower(e.Entity), e.Sequence}
+func (v *view) addMessageEvent(messages map[messageKey]*message, e Event) {
+	at := messageKey{strings.ToLower(e.Entity), e.Sequence}
 	m := messages[at]
 	if m == nil {
 		m = &message{entity: at.entity, sequence: at.sequence}
@@ -69,8 +69,7 @@ func (v *view) addDocumentEvent(e Event) {
 	}
 }
 
-// subjects are the documents that a batch event is about: those that it wrote, or the first that it
-// wanted to create.
+// subjects returns the documents that a batch wrote or, if it had no effect, its first document.
 func subjects(e Event) []string {
 	if e.Effect || slices.Contains(e.Documents, e.Key) {
 		return written(e)
@@ -78,7 +77,7 @@ func subjects(e Event) []string {
 	return append([]string{e.Key}, e.Documents...)
 }
 
-// created are the ids of the documents that an event created.
+// created returns the IDs of the documents that an event created.
 func created(e Event) []string {
 	switch {
 	case !e.Effect:
@@ -91,11 +90,11 @@ func created(e Event) []string {
 	return nil
 }
 
-// written are the ids of the documents that an event created or changed.
+// written returns the IDs of the documents that an event created or changed.
 func written(e Event) []string { return append(slices.Clone(created(e)), changed(e)...) }
 
-// ends reports whether an event takes a message off its queue for good.
-func ends(e Event) bool {
+// removes reports whether an event permanently removes a message from its queue.
+func removes(e Event) bool {
 	if !e.Effect {
 		return false
 	}

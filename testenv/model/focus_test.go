@@ -76,7 +76,7 @@ func (d dice) focusOnSessionOrder(s *scenario) {
 	}
 }
 
-// focusOnExternalCalls kills replicas after an external call has taken effect and before it returns.
+// focusOnExternalCalls kills replicas between an external call's effect and its return.
 func (d dice) focusOnExternalCalls(s *scenario) {
 	s.claims = true
 	s.intervene = d.percent(50)

@@ -7,78 +7,77 @@ import (
 	"slices"
 )
 
-// An Outcome is what became of one message.
+// An Outcome is how one message was settled.
 type Outcome struct {
 	Message Message
-	// Completed tells that the message was completed; otherwise it was dead-lettered with Reason.
+	// Completed is false if the message was dead-lettered with Reason.
 	Completed bool
 	Reason    string
 }
 
-// Words are the dead-letter reasons that the consumer promises.
+// Words are the dead-letter reasons expected of the consumer.
 type Words struct {
-	// Conflict is the reason for content that differs from what is stored.
+	// Conflict is the reason for a reused ID with different content.
 	Conflict string
-	// Unreadable are the reasons for a body that is no order.
+	// Unreadable lists the reasons for a malformed body.
 	Unreadable []string
 }
 
 // poisonReasons includes the broker's own, for a last delivery that was lost to a kill.
 var poisonReasons = []string{"HandlerError", "MaxDeliveryCountExceeded"}
 
-// storedOrder is what is stored under one id, as JSON texts.
+// A storedOrder holds the JSON of an order and of its line documents.
 type storedOrder struct {
 	Body  string
 	Lines []string
 }
 
-// auditOrders compares what became of orders with what is stored under each id. It returns one
-// sentence for each message or order that is wrong.
+// auditOrders compares the outcomes of orders with the stored ones and returns the violations.
 func auditOrders(outcomes []Outcome, stored map[string]storedOrder, words Words) []string {
-	a := audit{words: words, held: map[string]any{}, sent: map[string]bool{}}
+	a := audit{words: words, stored: map[string]any{}, sent: map[string]bool{}}
 	for id, o := range stored {
-		a.held[id] = parse(o.Body)
+		a.stored[id] = parse(o.Body)
 	}
-	for _, f := range outcomes {
-		a.message(f)
+	for _, o := range outcomes {
+		a.message(o)
 	}
 	for id, o := range stored {
 		a.order(id, o)
 	}
-	slices.Sort(a.wrong)
-	return a.wrong
+	slices.Sort(a.violations)
+	return a.violations
 }
 
 type audit struct {
-	words Words
-	held  map[string]any  // what is stored, decoded
-	sent  map[string]bool // ids whose stored content was sent and completed
-	wrong []string
+	words      Words
+	stored     map[string]any  // decoded orders by ID
+	sent       map[string]bool // ids whose stored content was sent and completed
+	violations []string
 }
 
-func (a *audit) say(format string, args ...any) {
-	a.wrong = append(a.wrong, fmt.Sprintf(format, args...))
+func (a *audit) report(format string, args ...any) {
+	a.violations = append(a.violations, fmt.Sprintf(format, args...))
 }
 
-func (a *audit) message(f Outcome) {
-	m := f.Message
-	held, ok := a.held[m.ID]
-	same := ok && m.Readable() && reflect.DeepEqual(held, parse(string(m.Body)))
+func (a *audit) message(o Outcome) {
+	m := o.Message
+	stored, ok := a.stored[m.ID]
+	same := ok && m.Readable() && reflect.DeepEqual(stored, parse(string(m.Body)))
 	switch {
 	case !m.Readable():
-		if f.Completed || !slices.Contains(a.words.Unreadable, f.Reason) {
-			a.say("%s (%s) %s, although nobody can read it", m.ID, m.Kind, f)
+		if o.Completed || !slices.Contains(a.words.Unreadable, o.Reason) {
+			a.report("%s (%s) %s, although its body is malformed", m.ID, m.Kind, o)
 		}
 	case m.Kind == Poison:
-		if ok || !slices.Contains(poisonReasons, f.Reason) {
-			a.say("%s (%s) %s, although its handler always fails", m.ID, m.Kind, f)
+		if ok || !slices.Contains(poisonReasons, o.Reason) {
+			a.report("%s (%s) %s, although its handler always fails", m.ID, m.Kind, o)
 		}
 	case !ok:
-		a.say("%s (%s) %s, and nothing is stored under its id", m.ID, m.Kind, f)
-	case same && !f.Completed:
-		a.say("%s (%s) %s, although it is just what is stored", m.ID, m.Kind, f)
-	case !same && (f.Completed || f.Reason != a.words.Conflict):
-		a.say("%s (%s) %s, although something else is stored", m.ID, m.Kind, f)
+		a.report("%s (%s) %s, and nothing is stored under its id", m.ID, m.Kind, o)
+	case same && !o.Completed:
+		a.report("%s (%s) %s, although it equals the stored content", m.ID, m.Kind, o)
+	case !same && (o.Completed || o.Reason != a.words.Conflict):
+		a.report("%s (%s) %s, although different content is stored", m.ID, m.Kind, o)
 	case same:
 		a.sent[m.ID] = true
 	}
@@ -86,7 +85,7 @@ func (a *audit) message(f Outcome) {
 
 func (a *audit) order(id string, o storedOrder) {
 	if !a.sent[id] {
-		a.say("%s is stored with content that nobody sent", id)
+		a.report("%s is stored with content that was never sent", id)
 		return
 	}
 
@@ -94,7 +93,7 @@ func (a *audit) order(id string, o storedOrder) {
 		Lines []any `json:"lines"`
 	}
 
-	// The body equals one that was sent, so it can be read.
+	// The body equals a well-formed one that was sent.
 	_ = json.Unmarshal([]byte(o.Body), &body)
 	lines := make([]any, 0, len(o.Lines))
 	for _, l := range o.Lines {
@@ -102,16 +101,16 @@ func (a *audit) order(id string, o storedOrder) {
 	}
 
 	if len(lines) != len(body.Lines) || (len(lines) > 0 && !reflect.DeepEqual(lines, body.Lines)) {
-		a.say("%s is stored with %d lines and documents for %d, or others", id, len(body.Lines), len(lines))
+		a.report("%s has %d lines that do not match its %d line documents", id, len(body.Lines), len(lines))
 	}
 }
 
-// String tells the outcome in words.
-func (f Outcome) String() string {
-	if f.Completed {
+// String returns a phrase such as "was completed".
+func (o Outcome) String() string {
+	if o.Completed {
 		return "was completed"
 	}
-	return "was dead-lettered as " + f.Reason
+	return "was dead-lettered as " + o.Reason
 }
 
 func parse(text string) any {

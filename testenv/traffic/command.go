@@ -2,37 +2,36 @@ package traffic
 
 import "fmt"
 
-// What a command asks for.
+// The command types.
 const (
-	// Debit takes an amount, which may be negative, from the balance of an account, or is refused
-	// as InsufficientFunds: the decision needs a read.
+	// Debit subtracts an amount, which may be negative, from an account's balance, or is rejected
+	// with InsufficientFunds. It tests read-modify-write.
 	Debit = "debit"
-	// Capture sets a bill to PAID, or is refused as AlreadyPaid: a change on a condition.
+	// Capture sets a bill to PAID, or is rejected with AlreadyPaid. It tests a conditional change.
 	Capture = "capture"
-	// Ship adds an amount and its own id to a bill: a change without a read, which must not be made
-	// twice.
+	// Ship adds an amount and its message ID to a bill. It tests a blind, non-idempotent patch.
 	Ship = "ship"
-	// Project stores the state of a version whole, unless it has come to a newer one.
+	// Project replaces a document, unless its version is stale.
 	Project = "project"
-	// Revise sets the note of a version, unless it has come to a newer one.
+	// Revise patches a document's note, unless its version is stale.
 	Revise = "revise"
-	// Price stores a whole state, and whichever comes last remains: it needs no record.
+	// Price replaces a document. The last write wins, so it needs no inbox record.
 	Price = "price"
-	// Foreign is of a type that the consumer does not know, and completes without an effect.
+	// Foreign is a type that the consumer does not know and must ignore.
 	Foreign = "foreign"
 )
 
-// The reasons for which commands are refused.
+// The reasons for rejecting a command.
 const (
 	InsufficientFunds = "InsufficientFunds"
 	AlreadyPaid       = "AlreadyPaid"
 )
 
-// A Command is the body of a message that is no order.
+// A Command is the body of any message other than an order.
 type Command struct {
 	Do     string `json:"do"`
 	Entity string `json:"entity"`
-	// Amount is an amount of money or of goods, or the version.
+	// Amount is a sum, a quantity or a version, depending on Do.
 	Amount int64  `json:"amount"`
 	Note   string `json:"note"`
 }
@@ -42,8 +41,7 @@ func (c Command) reordered() []byte {
 		encode(c.Note), encode(c.Entity), encode(c.Do), c.Amount)
 }
 
-// changed keeps the version, so that the newest one is determined, whichever of the two contents
-// wins.
+// changed keeps the version, so the final version does not depend on which content wins.
 func (c Command) changed(by int) content {
 	c.Note += "!"
 	if c.Do != Project && c.Do != Revise {
@@ -52,24 +50,22 @@ func (c Command) changed(by int) content {
 	return c
 }
 
-// commands makes the commands of a mixed stream, in small bursts about one entity, so that they
-// race.
+// commands generates commands in bursts for one entity, so that they race.
 type commands struct {
 	stream   *Stream
 	entities map[string]*entity // the current one of each family
 	burst    []Message
 }
 
-// entity is what commands are about. After some of them another one takes its place.
+// An entity is the target of perEntity commands, after which it is replaced.
 type entity struct {
 	id, before string
 	commands   int
 }
 
-// perEntity is the number of commands about one entity.
 const perEntity = 14
 
-// next makes a command, if it is the turn of one.
+// next returns a command, or false if the stream should generate another kind of message.
 func (c *commands) next() (m Message, ok bool) {
 	if c == nil {
 		return Message{}, false
@@ -80,12 +76,13 @@ func (c *commands) next() (m Message, ok bool) {
 	if len(c.burst) == 0 {
 		return Message{}, false
 	}
-	m, c.burst = c.burst[0], c.burst[1:]
+
+	m = c.burst[0]
+	c.burst = c.burst[1:]
 	return m, true
 }
 
-// families are the kinds of entities, each with what can be asked of it and the document that it
-// begins with.
+// families lists the kinds of entity, with their initial members and their commands.
 var families = [...]struct {
 	name, members string
 	do            []string
@@ -98,14 +95,14 @@ var families = [...]struct {
 	{"stranger", ``, []string{Foreign}},
 }
 
-// draw makes a burst of one to five commands about one entity.
+// draw generates a burst of one to five commands for one entity.
 func (c *commands) draw() {
 	rng := c.stream.rng
 	family := families[rng.IntN(len(families))]
 	for range 1 + rng.IntN(5) {
 		e := c.entities[family.name]
 		if e == nil || e.commands == perEntity {
-			e = &entity{id: c.stream.name(family.name + "-")}
+			e = &entity{id: c.stream.newID(family.name + "-")}
 			if family.members != "" {
 				e.before = fmt.Sprintf(`{"id":%q,"pk":%[1]q,%s}`, e.id, family.members)
 			}
@@ -123,7 +120,7 @@ func (c *commands) draw() {
 		}
 
 		m := c.stream.remember(
-			Message{ID: c.stream.name("c"), Body: encode(command), Kind: NewCommand, Type: command.Do, Entity: e.id},
+			Message{ID: c.stream.newID("c"), Body: encode(command), Kind: NewCommand, Type: command.Do, Entity: e.id},
 			command)
 		m.Before = e.before
 		c.burst = append(c.burst, m)

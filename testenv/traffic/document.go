@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// document is a stored document without what the service adds.
+// A document is a stored document without system properties.
 type document map[string]any
 
-// parseDocument reads a document without what the service adds to it.
+// parseDocument returns nil if text is not a JSON object.
 func parseDocument(text []byte) document {
 	var d document
 	if json.Unmarshal(text, &d) != nil {
@@ -20,7 +20,7 @@ func parseDocument(text []byte) document {
 	return d
 }
 
-// apply returns what a command makes of a document, and false when it must not be carried out.
+// apply returns the document after the command, or false if the command must be rejected.
 func (c Command) apply(messageID string, before document) (after document, ok bool) {
 	if before == nil && c.Do != Project && c.Do != Price {
 		return nil, false
@@ -30,17 +30,21 @@ func (c Command) apply(messageID string, before document) (after document, ok bo
 	number := func(member string) float64 { n, _ := before[member].(float64); return n }
 	switch c.Do {
 	case Debit:
-		after["balance"], after["debits"] = number("balance")-float64(c.Amount), number("debits")+1
+		after["balance"] = number("balance") - float64(c.Amount)
+		after["debits"] = number("debits") + 1
 		return after, number("balance") >= float64(c.Amount)
 	case Capture:
-		after["status"], after["paid"] = "PAID", float64(c.Amount)
+		after["status"] = "PAID"
+		after["paid"] = float64(c.Amount)
 		return after, before["status"] == "NEW"
 	case Ship:
 		list, _ := before["history"].([]any)
-		after["shipped"], after["history"] = number("shipped")+float64(c.Amount), append(slices.Clone(list), messageID)
+		after["shipped"] = number("shipped") + float64(c.Amount)
+		after["history"] = append(slices.Clone(list), messageID)
 		return after, true
 	case Revise:
-		after["version"], after["note"] = float64(c.Amount), c.Note
+		after["version"] = float64(c.Amount)
+		after["note"] = c.Note
 		return after, true
 	case Project:
 		return document{"id": c.Entity, "pk": c.Entity, "version": float64(c.Amount), "note": c.Note}, true

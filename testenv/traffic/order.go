@@ -2,7 +2,7 @@ package traffic
 
 import "fmt"
 
-// order is what the body of an order says.
+// An order is the body of an order message.
 type order struct {
 	ID       string  `json:"orderId"`
 	Customer string  `json:"customer"`
@@ -15,10 +15,10 @@ type line struct {
 	Quantity int    `json:"quantity"`
 }
 
-// order makes a new order.
+// order generates a new order.
 func (s *Stream) order(lines int) Message {
 	o := order{
-		ID:       s.name(""),
+		ID:       s.newID(""),
 		Customer: fmt.Sprintf("customer-%d", s.rng.IntN(1000)),
 		Amount:   float64(s.rng.IntN(100000)) / 100,
 	}
@@ -32,7 +32,7 @@ func (s *Stream) order(lines int) Message {
 	return s.remember(Message{ID: o.ID, Body: encode(o), Kind: kind, Type: TypeOrder, Entity: o.ID}, o)
 }
 
-// reordered has other spaces, too, and the amount written in another way.
+// reordered also varies the whitespace and the notation of the amount.
 func (o order) reordered() []byte {
 	text := "{ "
 	if len(o.Lines) > 0 {

@@ -12,54 +12,55 @@ import (
 	"sync"
 )
 
-// The headers that tell a provider of which attempt a charge is, and whether the consumer knows
-// that an earlier one may have charged.
+// The headers of a charge: its idempotency key, the claim attempt, and whether the consumer knows
+// that an earlier attempt may have charged.
 const (
 	HeaderKey      = "Idempotency-Key"
 	HeaderAttempt  = "Attempt"
 	HeaderPrevious = "Previous"
 )
 
-// ChargePart names the charge of a message in its idempotency key.
+// ChargePart is the part name in a charge's idempotency key.
 const ChargePart = "charge"
 
-// A Provider is what consumers call outside of their store: it charges once for each idempotency
-// key, loses requests and answers at random, and can be away. It is safe for concurrent use.
+// A Provider is a fake payment service. It charges once per idempotency key, loses requests and
+// responses at random, and can have an outage. It is safe for concurrent use.
 type Provider struct {
-	mu      sync.Mutex
-	rng     *rand.Rand
-	away    bool
-	charges map[string]*charge
-	refused int
-	wrong   []string
+	mu         sync.Mutex
+	rng        *rand.Rand
+	down       bool
+	charges    map[string]*charge
+	refused    int
+	violations []string
 }
 
-// charge is what a provider knows of one key.
+// A charge is the state of one idempotency key.
 type charge struct {
-	body    any // nil until it is made
-	attempt int // the highest that was seen
+	body    any // nil until charged
+	attempt int // the highest seen
 }
 
-// NewProvider returns a provider whose faults a seed decides.
+// NewProvider returns a provider with seeded faults.
 func NewProvider(seed uint64) *Provider {
 	return &Provider{rng: rand.New(rand.NewPCG(seed, 0xca4d)), charges: map[string]*charge{}}
 }
 
-// SetAway makes the provider answer 503 to everything, or end that.
-func (p *Provider) SetAway(away bool) {
+// SetAway starts or ends an outage, during which every request gets a 503.
+func (p *Provider) SetAway(down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.away = away
+	p.down = down
 }
 
-// Calm ends everything that goes wrong.
+// Calm ends any outage and turns random faults off.
 func (p *Provider) Calm() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.away, p.rng = false, nil
+	p.down = false
+	p.rng = nil
 }
 
-// Refused returns how many requests were answered 503.
+// Refused returns the number of 503 responses.
 func (p *Provider) Refused() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,29 +77,29 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(resp.StatusCode)
 }
 
-// Do answers a request in this process, as a transport does.
+// Do serves a request in process, in place of an HTTP client.
 func (p *Provider) Do(r *http.Request) (*http.Response, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err // the caller has died
 	}
 	attempt, _ := strconv.Atoi(r.Header.Get(HeaderAttempt))
-	status, lost := p.answer(r.Method, r.Header.Get(HeaderKey), attempt, r.Header.Get(HeaderPrevious) == "true",
+	status, lost := p.respond(r.Method, r.Header.Get(HeaderKey), attempt, r.Header.Get(HeaderPrevious) == "true",
 		parse(string(body)))
 	if lost {
-		return nil, errors.New("the connection has ended")
+		return nil, errors.New("connection reset")
 	}
 	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
 }
 
-// answer is the status of an answer, and whether it gets lost.
-func (p *Provider) answer(method, key string, attempt int, previous bool, body any) (status int, lost bool) {
+// respond handles a request. It returns the status and whether the response is lost.
+func (p *Provider) respond(method, key string, attempt int, previous bool, body any) (status int, lost bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	known := p.charges[key]
 	switch {
-	case p.away || p.fails(0.03):
+	case p.down || p.fails(0.03):
 		p.refused++
 		return http.StatusServiceUnavailable, false
 	case p.fails(0.03):
@@ -126,52 +127,54 @@ func (p *Provider) charge(key string, known *charge, attempt int, previous bool,
 	case known.body == nil:
 		known.body = body
 	case !reflect.DeepEqual(known.body, body):
-		p.say("%s was charged for %v, and is charged for %v", key, known.body, body)
+		p.report("%s was charged for %v and again for %v", key, known.body, body)
 	case attempt > known.attempt && !previous:
-		p.say("attempt %d at %s was not told that attempt %d may have charged", attempt, key, known.attempt)
+		p.report("attempt %d at %s was not told that attempt %d may have charged", attempt, key, known.attempt)
 	case attempt == known.attempt:
-		p.say("attempt %d at %s charges twice", attempt, key)
+		p.report("attempt %d at %s charges twice", attempt, key)
 	}
 	known.attempt = attempt
 }
 
-func (p *Provider) say(format string, args ...any) {
-	p.wrong = append(p.wrong, fmt.Sprintf(format, args...))
+func (p *Provider) report(format string, args ...any) {
+	p.violations = append(p.violations, fmt.Sprintf(format, args...))
 }
 
 func (p *Provider) fails(probability float64) bool {
 	return p.rng != nil && p.rng.Float64() < probability
 }
 
-// Audit holds the charges against the orders that are stored in the end: each was charged once, for
-// what is stored, and nothing else was. It returns how many keys were charged, and one sentence for
-// everything that is wrong.
-func (p *Provider) Audit(r Run) (checked int, wrong []string) {
+// Audit checks that exactly the stored orders were charged, once each and with the stored content.
+// It returns the number of keys and the violations.
+func (p *Provider) Audit(r Run) (checked int, violations []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	wrong = slices.Clone(p.wrong)
+	violations = slices.Clone(p.violations)
 	orders, err := storedOrders(r.orderDocuments())
 	if err != nil {
-		wrong = append(wrong, err.Error())
+		violations = append(violations, err.Error())
 	}
 
 	for id, o := range orders {
 		switch known := p.charges[id+partMark+ChargePart]; {
 		case known == nil || known.body == nil:
-			wrong = append(wrong, id+" is stored and was not charged")
+			violations = append(violations, id+" is stored and was not charged")
 		case !reflect.DeepEqual(known.body, parse(o.Body)):
-			wrong = append(wrong, fmt.Sprintf("%s is stored as %s and was charged for %v", id, o.Body, known.body))
+			violations = append(
+				violations,
+				fmt.Sprintf("%s is stored as %s and was charged for %v", id, o.Body, known.body),
+			)
 		}
 	}
 
 	for key, known := range p.charges {
 		id, _ := Guard(key)
 		if _, ok := orders[id]; !ok && known.body != nil {
-			wrong = append(wrong, key+" was charged, and nothing is stored for it")
+			violations = append(violations, key+" was charged, and nothing is stored for it")
 		}
 	}
 
-	slices.Sort(wrong)
-	return len(p.charges), wrong
+	slices.Sort(violations)
+	return len(p.charges), violations
 }

@@ -11,31 +11,31 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// replay goes through a history and holds each write of an entity against the command whose inbox
-// record was created in the same transaction, and each end of a command against what was written.
+// A replay checks each entity write against the command whose inbox record is in the same
+// transaction, and each command's settlement against the writes.
 type replay struct {
 	run       Run
 	documents map[string]document
 	entities  map[string]bool
-	// contents are the different contents that were sent under an id.
+	// contents lists the commands sent under each MessageId.
 	contents map[string][]Command
 	prices   map[string][]Command // by entity
-	// recorded is the position at which the record of a message was created.
+	// recorded is the log position of each message's inbox record.
 	recorded map[string]int
 	// winner is the content that was committed, as its write shows or, for a stale one, the first
 	// completion.
-	winner    map[string]Command
-	changed   map[string]bool // messages whose change was made
-	open      map[int64]*delivery
-	conflicts []Outcome
-	wrong     []string
+	winner     map[string]Command
+	changed    map[string]bool // messages that changed an entity
+	open       map[int64]*delivery
+	conflicts  []Outcome
+	violations []string
 }
 
-// delivery is an open delivery of a command.
+// A delivery is a command in flight.
 type delivery struct {
 	command Command
 	since   int
-	lowest  float64 // the lowest balance of its account that it can have read
+	lowest  float64 // the lowest balance that it could have read
 }
 
 func newReplay(r Run) *replay {
@@ -65,14 +65,14 @@ func newReplay(r Run) *replay {
 	return p
 }
 
-// commandOf reads a command. The stream has made it, so it can be read.
+// commandOf decodes a generated command, which is always valid JSON.
 func commandOf(m Message) (c Command) {
 	_ = json.Unmarshal(m.Body, &c)
 	return c
 }
 
-func (p *replay) say(format string, args ...any) {
-	p.wrong = append(p.wrong, fmt.Sprintf(format, args...))
+func (p *replay) report(format string, args ...any) {
+	p.violations = append(p.violations, fmt.Sprintf(format, args...))
 }
 
 func (p *replay) audit() []string {
@@ -92,25 +92,24 @@ func (p *replay) audit() []string {
 		}
 
 		if o, ended := p.run.outcome(e); ended {
-			p.end(o, p.open[e.Sequence])
+			p.checkSettlement(o, p.open[e.Sequence])
 			delete(p.open, e.Sequence)
 		}
 	}
 
 	for _, o := range p.conflicts {
-		// A claim of other content may have been in doubt then, and the message that made it have
-		// been refused later.
+		// The conflict may have been with a claim in doubt whose message was later rejected.
 		claimed := p.run.Claims && len(p.contents[o.Message.ID]) > 1
 		if w, ok := p.winner[o.Message.ID]; !claimed && (!ok || w == commandOf(o.Message)) {
-			p.say("command %s %s, although it is just what was committed", o.Message.ID, o)
+			p.report("command %s %s, although it equals the committed content", o.Message.ID, o)
 		}
 	}
 
 	p.compareStored()
-	return p.wrong
+	return p.violations
 }
 
-// compareStored holds the last write of each document against what is stored.
+// compareStored checks that each final document equals its last write.
 func (p *replay) compareStored() {
 	for _, id := range slices.Sorted(maps.Keys(p.documents)) {
 		text, here := p.run.Documents[id]
@@ -118,12 +117,12 @@ func (p *replay) compareStored() {
 			text = p.run.Delivered[id]
 		}
 		if stored := parseDocument([]byte(text)); !reflect.DeepEqual(stored, p.documents[id]) {
-			p.say("document %s is stored as %v, and was written as %v", id, stored, p.documents[id])
+			p.report("document %s is stored as %v, and was written as %v", id, stored, p.documents[id])
 		}
 	}
 }
 
-// store takes in what an event wrote.
+// store checks and applies an event's writes.
 func (p *replay) store(e history.Event) {
 	if !e.Effect || len(e.Writes) == 0 || history.IsManifest(e.Key) {
 		return
@@ -140,73 +139,74 @@ func (p *replay) store(e history.Event) {
 	for _, w := range e.Writes {
 		after := parseDocument(w.Body)
 		if before := p.documents[w.ID]; e.Note != history.Seeded && p.entities[w.ID] {
-			p.judge(messageID, w.ID, before, after)
+			p.checkWrite(messageID, w.ID, before, after)
 			changes++
 		}
 		p.documents[w.ID] = after
-		p.lower(w.ID)
+		p.trackBalance(w.ID)
 	}
 
 	if contents := p.contents[messageID]; len(contents) > 0 && changes == 0 {
-		p.judgeStale(messageID, contents)
+		p.checkStale(messageID, contents)
 	}
 }
 
-// judge holds a write against the contents that can have asked for it.
-func (p *replay) judge(messageID, id string, before, after document) {
+// checkWrite checks that one of the contents sent under a MessageId explains a write.
+func (p *replay) checkWrite(messageID, id string, before, after document) {
 	contents := p.contents[messageID]
 	if messageID == "" {
 		contents = p.prices[id]
 	}
 	for _, c := range contents {
 		if want, ok := c.apply(messageID, before); ok && c.Entity == id && reflect.DeepEqual(want, after) {
-			p.winner[messageID], p.changed[messageID] = c, true
+			p.winner[messageID] = c
+			p.changed[messageID] = true
 			return
 		}
 	}
-	p.say("document %s went from %v to %v, which is not what command %q of %v asks for",
+	p.report("document %s went from %v to %v, which does not match command %q (%v)",
 		id, before, after, messageID, contents)
 }
 
-// judgeStale holds a record without a change: an equal or newer version must have been stored.
-func (p *replay) judgeStale(messageID string, contents []Command) {
+// checkStale checks that a record without a change belongs to a stale version.
+func (p *replay) checkStale(messageID string, contents []Command) {
 	c := contents[0]
 	if stored, _ := p.documents[c.Entity]["version"].(float64); c.Do != Project && c.Do != Revise ||
 		stored < float64(c.Amount) {
-		p.say("command %s of %v has a record and no effect", messageID, contents)
+		p.report("command %s of %v has a record and no effect", messageID, contents)
 	}
 }
 
-// end holds the end of a command against what is stored.
-func (p *replay) end(o Outcome, d *delivery) {
+// checkSettlement checks a command's settlement against the current documents.
+func (p *replay) checkSettlement(o Outcome, d *delivery) {
 	c, id := commandOf(o.Message), o.Message.ID
 	recordedAt, recorded := p.recorded[id]
 	switch {
 	case d == nil:
-		p.say("command %s %s without a delivery", id, o)
+		p.report("command %s %s without a delivery", id, o)
 	case o.Completed && (c.Do == Foreign || c.Do == Price && !p.run.Claims):
 		if recorded {
-			p.say("command %s (%s) has a record", id, c.Do)
+			p.report("command %s (%s) has a record", id, c.Do)
 		}
 	case o.Completed && !recorded:
-		p.say("command %s %s, and has no record", id, o)
+		p.report("command %s %s, and has no record", id, o)
 	case o.Completed:
 		if w, known := p.winner[id]; known && w != c {
-			p.say("command %s %s, although other content was committed", id, o)
+			p.report("command %s %s, although other content was committed", id, o)
 		}
 		p.winner[id] = c
 		if stored, _ := p.documents[c.Entity]["version"].(float64); (c.Do == Project || c.Do == Revise) &&
 			stored < float64(c.Amount) {
-			p.say("command %s %s, and %s has the older version %v", id, o, c.Entity, stored)
+			p.report("command %s %s, and %s has the older version %v", id, o, c.Entity, stored)
 		}
 	case o.Reason == p.run.Words.Conflict:
 		p.conflicts = append(p.conflicts, o)
 	case recorded && recordedAt < d.since:
-		p.say("command %s %s, although it was committed before", id, o)
+		p.report("command %s %s, although it was committed before", id, o)
 	case o.Reason == InsufficientFunds && (c.Do != Debit || d.lowest >= float64(c.Amount)):
-		p.say("command %s %s, although the balance never was below %d", id, o, c.Amount)
+		p.report("command %s %s, although the balance was never below %d", id, o, c.Amount)
 	case o.Reason == AlreadyPaid && (c.Do != Capture || p.documents[c.Entity]["status"] != "PAID"):
-		p.say("command %s %s, although nobody has paid %s", id, o, c.Entity)
+		p.report("command %s %s, although %s is unpaid", id, o, c.Entity)
 	}
 }
 
@@ -215,8 +215,8 @@ func (p *replay) balance(entity string) float64 {
 	return n
 }
 
-// lower notes a new balance for the deliveries that are open.
-func (p *replay) lower(entity string) {
+// trackBalance updates the lowest balance of the deliveries in flight.
+func (p *replay) trackBalance(entity string) {
 	for _, d := range p.open {
 		if d.command.Entity == entity {
 			d.lowest = min(d.lowest, p.balance(entity))

@@ -8,7 +8,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// A Run is what is known of a consumer that was given a stream, when its queue is empty.
+// A Run holds the observations of a consumer that has drained a stream.
 type Run struct {
 	// Sent are the messages by their sequence numbers.
 	Sent map[int64]Message
@@ -16,26 +16,25 @@ type Run struct {
 	Queue string
 	// Events is the whole history.
 	Events []history.Event
-	// Documents are those that are stored at the end, as JSON texts by id.
+	// Documents holds the JSON of the final documents, by ID.
 	Documents map[string]string
-	// Delivered are those that the next consumer has stored for what this one has sent. Nil means
-	// that this one sends nothing.
+	// Delivered holds the downstream consumer's documents. It is nil if the consumer sends nothing.
 	Delivered map[string]string
-	// Records tells that the consumer keeps an inbox record of its own for each message, as it must
-	// for commands.
+	// Records is true if the consumer keeps separate inbox records, which commands require.
 	Records bool
-	// Claims tells that the consumer claims each message before its effects.
+	// Claims is true if the consumer claims each message before handling it.
 	Claims bool
-	// Words are the reasons that the consumer promises.
+	// Words are the expected dead-letter reasons.
 	Words Words
 }
 
-// recordPart names the inbox record of a message among the documents that the consumer makes of it.
+// recordPart is the part name of an inbox record.
 const recordPart = "inbox-record"
 
-// Expect completes what the history must hold. Reasons that are given stay.
+// Expect adds the run's expectations to e. It keeps any Reasons that e already has.
 func (r Run) Expect(e history.Expect) history.Expect {
-	e.Drained, e.Guard = true, Guard
+	e.Drained = true
+	e.Guard = Guard
 	if e.Reasons == nil {
 		e.Reasons = append([]string{r.Words.Conflict}, r.Words.Unreadable...)
 	}
@@ -68,16 +67,16 @@ func (r Run) Expect(e history.Expect) history.Expect {
 
 	e.Carrier = func(id string) string {
 		if m, ours := messages[id]; ours && m.isOrder() {
-			return id // the first document of an order has what the record has
+			return id // an order's first document carries a copy of the record
 		}
 		return ""
 	}
 
 	e.Guard = func(id string) (string, bool) {
-		base, further := Guard(id)
+		base, isPart := Guard(id)
 		m, ours := messages[base]
 		if !ours {
-			return base, further
+			return base, isPart
 		}
 		return recordOf(base), (m.isOrder() || IsOutbox(id)) && !isRecord(id)
 	}
@@ -96,13 +95,13 @@ func (r Run) Expect(e history.Expect) history.Expect {
 	return e
 }
 
-// Audit compares what became of the messages with what was written and with what is stored. It
-// returns one sentence for everything that is wrong. Nothing that a consumer says goes into it.
+// Audit compares the settlements with the writes and the final documents, and returns the
+// violations. It does not rely on the consumer's logs or metrics.
 func (r Run) Audit() []string {
-	var wrong []string
+	var violations []string
 	orders, err := storedOrders(r.orderDocuments())
 	if err != nil {
-		wrong = append(wrong, err.Error())
+		violations = append(violations, err.Error())
 	}
 
 	var outcomes []Outcome
@@ -112,15 +111,15 @@ func (r Run) Audit() []string {
 		}
 	}
 
-	wrong = append(wrong, auditOrders(outcomes, orders, r.Words)...)
+	violations = append(violations, auditOrders(outcomes, orders, r.Words)...)
 	if r.Records {
-		wrong = append(wrong, newReplay(r).audit()...)
+		violations = append(violations, newReplay(r).audit()...)
 	}
 
-	return wrong
+	return violations
 }
 
-// Outcomes are how the messages ended. What else was on the queue is left out.
+// Outcomes returns the settlements of the messages in Sent.
 func (r Run) Outcomes() []Outcome {
 	var outcomes []Outcome
 	for _, e := range r.Events {
@@ -131,7 +130,7 @@ func (r Run) Outcomes() []Outcome {
 	return outcomes
 }
 
-// outcome is what an event made of a message, if it ended one.
+// outcome returns an event's outcome if it completes or dead-letters a message in Sent.
 func (r Run) outcome(e history.Event) (o Outcome, ok bool) {
 	m, ours := r.Sent[e.Sequence]
 	ended := e.Effect && strings.EqualFold(e.Entity, r.Queue) &&
@@ -139,7 +138,7 @@ func (r Run) outcome(e history.Event) (o Outcome, ok bool) {
 	return Outcome{Message: m, Completed: e.Op == history.Complete, Reason: e.Note}, ours && ended
 }
 
-// orderDocuments are the documents without the entities that commands are about.
+// orderDocuments returns the documents other than entities.
 func (r Run) orderDocuments() map[string]string {
 	if !r.Records {
 		return r.Documents
@@ -150,7 +149,7 @@ func (r Run) orderDocuments() map[string]string {
 	return documents
 }
 
-// entities are the documents that commands are about, or that were stored for them.
+// entities returns the IDs of command targets and seeded documents.
 func (r Run) entities() map[string]bool {
 	entities := map[string]bool{}
 	for _, m := range r.Sent {
@@ -169,11 +168,11 @@ func (r Run) entities() map[string]bool {
 // isRecord reports whether a document is the inbox record of a message.
 func isRecord(id string) bool { return strings.HasSuffix(id, partMark+recordPart) }
 
-// inProgress reports whether a document is the record of a message that is only claimed.
+// inProgress reports whether a document is an uncompleted claim.
 func inProgress(id string, body []byte) bool {
 	var record struct{ Request struct{ State string } }
 	return isRecord(id) && json.Unmarshal(body, &record) == nil && record.Request.State == "claimed"
 }
 
-// recordOf is the id of the inbox record of a message.
+// recordOf returns the ID of a message's inbox record.
 func recordOf(messageID string) string { return messageID + partMark + recordPart }

@@ -8,24 +8,22 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
-// partMark stands between the id of an order and the name of a further document in the ids that the
-// consumer gives.
+// partMark separates the parent's ID from the part name in a document ID.
 const partMark = "~part."
 
-// Guard returns the id of the document together with which a further document must have been
-// created. It fits Expect of package history.
-func Guard(documentID string) (guard string, further bool) {
-	guard, _, further = strings.Cut(documentID, partMark)
-	return guard, further
+// Guard reports whether a document is a part, and returns its parent's ID. It can be used as
+// [history.Expect.Guard].
+func Guard(documentID string) (guard string, isPart bool) {
+	guard, _, isPart = strings.Cut(documentID, partMark)
+	return guard, isPart
 }
 
-// storedOrders sorts the documents of a container, as JSON texts by id, into orders. It fails for a
-// document that has not the form in which orders are stored: the payload in a member of its own,
-// named by the member "type".
+// storedOrders groups a container's documents into orders. Each must have its payload in the member
+// that "type" names.
 func storedOrders(documents map[string]string) (map[string]storedOrder, error) {
 	orders := map[string]storedOrder{}
 	for id, text := range documents {
-		if _, further := Guard(id); further || history.IsManifest(id) {
+		if _, isPart := Guard(id); isPart || history.IsManifest(id) {
 			continue
 		}
 
@@ -60,12 +58,12 @@ func payload(text string) (string, error) {
 
 	var kind string
 	if err := json.Unmarshal(members["type"], &kind); err != nil {
-		return "", fmt.Errorf("its type cannot be read: %w", err)
+		return "", fmt.Errorf("decode type: %w", err)
 	}
 
 	body, ok := members[kind]
 	if !ok {
-		return "", fmt.Errorf("it has no member %q", kind)
+		return "", fmt.Errorf("missing member %q", kind)
 	}
 
 	return string(body), nil

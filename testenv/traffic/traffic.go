@@ -1,11 +1,9 @@
-// Package traffic makes streams of messages that are hard on a consumer, the same for the same
-// seed, and says what must have become of them.
+// Package traffic generates seeded message streams and audits how a consumer handled them.
 //
-// A [Stream] mixes new orders with repeated, reordered and conflicting ones, with orders of several
-// lines and with bodies that cannot be read. A mixed stream has commands too, which change
-// documents that exist: see [Command]. Which of two conflicting contents is stored is not
-// determined, since they race; [Run.Audit] accepts either winner and then holds every other message
-// of that id to it. Nothing here knows how a consumer works.
+// A [Stream] mixes new orders with duplicates, reordered JSON, conflicts, multi-line orders and
+// malformed bodies. A mixed stream adds commands, which change existing documents; see [Command].
+// Conflicting contents race, so [Run.Audit] accepts either winner and checks the other messages
+// with that ID against it. The package shares no code with the consumer.
 package traffic
 
 import (
@@ -14,7 +12,7 @@ import (
 	"math/rand/v2"
 )
 
-// Kind says how a message relates to those before it.
+// Kind describes how a message relates to earlier ones.
 type Kind string
 
 // The kinds.
@@ -29,7 +27,7 @@ const (
 	Poison      Kind = "poison"
 )
 
-// TypeOrder is the type of a message that is an order. Commands have others.
+// TypeOrder is the Type of an order. Any other type is a command.
 const TypeOrder = "order"
 
 // EntityProperty is the application property that names the entity of a message.
@@ -40,41 +38,40 @@ type Message struct {
 	ID   string
 	Body []byte
 	Kind Kind
-	// Type is TypeOrder or what a command does. It is sent as the subject.
+	// Type is TypeOrder or a command type. It is sent as the subject.
 	Type string
-	// Entity is the document that a command is about, and the partition of the message. It is sent
-	// as a property.
+	// Entity is the message's partition, and a command's target. It is sent as EntityProperty.
 	Entity string
 	// Before is a document, as JSON, that must be stored before the message is sent, or empty.
 	Before string
 }
 
-// Readable reports whether the body can be read.
+// Readable reports whether the body is well-formed.
 func (m Message) Readable() bool { return m.Kind != Unreadable }
 
-// isOrder reports whether the message is an order, as one without a type is.
+// isOrder reports whether the message is an order, which is the default type.
 func (m Message) isOrder() bool { return m.Type == "" || m.Type == TypeOrder }
 
-// Stream makes messages. It is for one goroutine.
+// A Stream generates messages. It is not safe for concurrent use.
 type Stream struct {
 	rng      *rand.Rand
 	prefix   string
 	made     int
 	recent   []Message
-	contents map[string]content // of those in recent, by id
-	commands *commands          // nil in a stream of orders alone
+	contents map[string]content // of the recent messages, by ID
+	commands *commands          // nil unless the stream is mixed
 }
 
-// content is what a body says.
+// content is a decoded body.
 type content interface {
-	// reordered is the same content with its names in another order.
+	// reordered returns equivalent JSON with the members in a different order.
 	reordered() []byte
-	// changed is another content, by a number from 1 on.
+	// changed returns conflicting content. by must be positive.
 	changed(by int) content
 }
 
-// memory is the number of messages that can still be repeated. A short memory makes copies meet.
-const memory = 24
+// repeatWindow is how many recent messages can be repeated. It is small so that copies race.
+const repeatWindow = 24
 
 // NewStream returns a stream of orders whose ids begin with prefix.
 func NewStream(seed uint64, prefix string) *Stream {
@@ -88,7 +85,7 @@ func NewMixedStream(seed uint64, prefix string) *Stream {
 	return s
 }
 
-// Take makes the next n messages.
+// Take returns the next n messages.
 func (s *Stream) Take(n int) []Message {
 	messages := make([]Message, n)
 	for i := range messages {
@@ -97,7 +94,7 @@ func (s *Stream) Take(n int) []Message {
 	return messages
 }
 
-// Next makes the next message: about half of them new.
+// Next returns the next message. About half are new.
 func (s *Stream) Next() Message {
 	if m, ok := s.commands.next(); ok {
 		return m
@@ -116,9 +113,11 @@ func (s *Stream) Next() Message {
 	case p < 68:
 		known.Kind = Again
 	case p < 80:
-		known.Body, known.Kind = s.contents[known.ID].reordered(), Reordered
+		known.Kind = Reordered
+		known.Body = s.contents[known.ID].reordered()
 	case p < 94:
-		known.Body, known.Kind = encode(s.contents[known.ID].changed(1+s.rng.IntN(9))), Conflicting
+		known.Kind = Conflicting
+		known.Body = encode(s.contents[known.ID].changed(1 + s.rng.IntN(9)))
 	default:
 		return s.unreadable()
 	}
@@ -126,38 +125,38 @@ func (s *Stream) Next() Message {
 	return known
 }
 
-// Poison returns an order on which the shop's handler always fails. [Stream.Next] never returns one,
-// because other consumers would store it.
+// Poison returns an order on which the shop's handler always fails. [Stream.Next] never returns
+// one, because other consumers would store it.
 func (s *Stream) Poison() Message {
-	id := s.name("poison-")
+	id := s.newID("poison-")
 
 	return Message{ID: id, Body: []byte(`{"poison":true}`), Kind: Poison, Type: TypeOrder, Entity: id}
 }
 
-// name makes an id.
-func (s *Stream) name(kind string) string {
+func (s *Stream) newID(kind string) string {
 	s.made++
 	return fmt.Sprintf("%s%s%d", s.prefix, kind, s.made)
 }
 
-// remember returns a message that can be repeated from now on.
+// remember makes m available for repeats and returns it.
 func (s *Stream) remember(m Message, c content) Message {
 	s.contents[m.ID] = c
-	if s.recent = append(s.recent, m); len(s.recent) > memory {
+	s.recent = append(s.recent, m)
+	if len(s.recent) > repeatWindow {
 		delete(s.contents, s.recent[0].ID)
 		s.recent = s.recent[1:]
 	}
 	return m
 }
 
-// unreadable is a broken body, under an id of its own.
+// unreadable returns a malformed message with a new ID.
 func (s *Stream) unreadable() Message {
 	bodies := []string{"", "{", "[1,2]", `{"orderId":"x"} trailing`, "\xff\xfe", `{"a":1,"a":2}`}
-	id := s.name("bad-")
+	id := s.newID("bad-")
 	return Message{ID: id, Body: []byte(bodies[s.rng.IntN(len(bodies))]), Kind: Unreadable, Type: TypeOrder, Entity: id}
 }
 
-// encode is json.Marshal for values that it cannot refuse.
+// encode marshals a value that cannot fail to encode.
 func encode(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {

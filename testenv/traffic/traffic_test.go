@@ -9,13 +9,13 @@ import (
 
 var words = Words{Conflict: "ContentConflict", Unreadable: []string{"NotJSON"}}
 
-func TestTheSameSeedMakesTheSameStream(t *testing.T) {
+func TestStream_IsDeterministic(t *testing.T) {
 	first := NewStream(42, "t-").Take(500)
 	require.Equal(t, first, NewStream(42, "t-").Take(500))
 	require.NotEqual(t, first, NewStream(43, "t-").Take(500))
 }
 
-func TestAStreamHasMessagesOfEveryKind(t *testing.T) {
+func TestStream_CoversAllKinds(t *testing.T) {
 	kinds := map[Kind]int{}
 	for _, m := range NewStream(1, "t-").Take(1000) {
 		kinds[m.Kind]++
@@ -25,7 +25,7 @@ func TestAStreamHasMessagesOfEveryKind(t *testing.T) {
 	}
 }
 
-func TestAReorderedOrderSaysTheSameAndAConflictingOneDoesNot(t *testing.T) {
+func TestStream_OnlyConflictsChangeContent(t *testing.T) {
 	original := map[string]any{}
 	for _, m := range NewStream(7, "t-").Take(2000) {
 		if !m.Readable() {
@@ -46,7 +46,7 @@ func TestAReorderedOrderSaysTheSameAndAConflictingOneDoesNot(t *testing.T) {
 	}
 }
 
-func TestAuditHoldsEveryMessageToWhatIsStored(t *testing.T) {
+func TestAudit_Orders(t *testing.T) {
 	order := Message{ID: "1", Body: []byte(`{"amount":40}`), Kind: New}
 	again := Message{ID: "1", Body: []byte(`{ "amount": 4e1 }`), Kind: Reordered}
 	other := Message{ID: "1", Body: []byte(`{"amount":41}`), Kind: Conflicting}
@@ -66,35 +66,88 @@ func TestAuditHoldsEveryMessageToWhatIsStored(t *testing.T) {
 		stored   map[string]storedOrder
 		want     string
 	}{
-		{name: "all is right", outcomes: []Outcome{done(order), done(again), dead(other, "ContentConflict"), dead(broken, "NotJSON")}, stored: orders(`{"amount":40}`)},
-		{name: "the other content won the race", outcomes: []Outcome{dead(order, "ContentConflict"), dead(again, "ContentConflict"), done(other)}, stored: orders(`{"amount":41}`)},
-		{name: "completed without being stored", outcomes: []Outcome{done(order)}, want: "1 (new order) was completed, and nothing is stored under its id"},
-		{name: "dead-lettered without being stored", outcomes: []Outcome{dead(order, "ContentConflict")}, want: "nothing is stored under its id"},
-		{name: "a conflict was swallowed", outcomes: []Outcome{done(order), done(other)}, stored: orders(`{"amount":40}`), want: "(reused id, other content) was completed, although something else is stored"},
-		{name: "an honest repeat was dead-lettered", outcomes: []Outcome{done(order), dead(again, "ContentConflict")}, stored: orders(`{"amount":40}`), want: "although it is just what is stored"},
-		{name: "a conflict with the wrong reason", outcomes: []Outcome{done(order), dead(other, "MaxDeliveryCountExceeded")}, stored: orders(`{"amount":40}`), want: "was dead-lettered as MaxDeliveryCountExceeded, although something else is stored"},
-		{name: "an unreadable body was completed", outcomes: []Outcome{done(broken)}, want: "although nobody can read it"},
-		{name: "an unreadable body with the wrong reason", outcomes: []Outcome{dead(broken, "ContentConflict")}, want: "although nobody can read it"},
-		{name: "an order without its lines", outcomes: []Outcome{done(lines)}, stored: orders(`{"lines":[{"sku":"a"},{"sku":"b"}]}`, `{"sku":"a"}`), want: "1 is stored with 2 lines and documents for 1"},
-		{name: "an order with the lines of another", outcomes: []Outcome{done(lines)}, stored: orders(`{"lines":[{"sku":"a"},{"sku":"b"}]}`, `{"sku":"a"}`, `{"sku":"c"}`), want: "documents for 2, or others"},
-		{name: "an order with its lines", outcomes: []Outcome{done(lines)}, stored: orders(`{"lines":[{"sku":"a"},{"sku":"b"}]}`, `{"sku":"a"}`, `{"sku":"b"}`)},
-		{name: "a document from nowhere", stored: map[string]storedOrder{"9": {Body: `{}`}}, want: "9 is stored with content that nobody sent"},
+		{
+			name:     "valid",
+			outcomes: []Outcome{done(order), done(again), dead(other, "ContentConflict"), dead(broken, "NotJSON")},
+			stored:   orders(`{"amount":40}`),
+		},
+		{
+			name:     "conflicting content wins",
+			outcomes: []Outcome{dead(order, "ContentConflict"), dead(again, "ContentConflict"), done(other)},
+			stored:   orders(`{"amount":41}`),
+		},
+		{
+			name:     "completed but not stored",
+			outcomes: []Outcome{done(order)},
+			want:     "1 (new order) was completed, and nothing is stored under its id",
+		},
+		{
+			name:     "dead-lettered and not stored",
+			outcomes: []Outcome{dead(order, "ContentConflict")},
+			want:     "nothing is stored under its id",
+		},
+		{
+			name:     "completed conflict",
+			outcomes: []Outcome{done(order), done(other)},
+			stored:   orders(`{"amount":40}`),
+			want:     "(reused id, other content) was completed, although different content is stored",
+		},
+		{
+			name:     "dead-lettered duplicate",
+			outcomes: []Outcome{done(order), dead(again, "ContentConflict")},
+			stored:   orders(`{"amount":40}`),
+			want:     "although it equals the stored content",
+		},
+		{
+			name:     "conflict with the wrong reason",
+			outcomes: []Outcome{done(order), dead(other, "MaxDeliveryCountExceeded")},
+			stored:   orders(`{"amount":40}`),
+			want:     "was dead-lettered as MaxDeliveryCountExceeded, although different content is stored",
+		},
+		{name: "completed malformed body", outcomes: []Outcome{done(broken)}, want: "although its body is malformed"},
+		{
+			name:     "malformed body with the wrong reason",
+			outcomes: []Outcome{dead(broken, "ContentConflict")},
+			want:     "although its body is malformed",
+		},
+		{
+			name:     "missing line",
+			outcomes: []Outcome{done(lines)},
+			stored:   orders(`{"lines":[{"sku":"a"},{"sku":"b"}]}`, `{"sku":"a"}`),
+			want:     "1 has 2 lines that do not match its 1 line documents",
+		},
+		{
+			name:     "wrong line",
+			outcomes: []Outcome{done(lines)},
+			stored:   orders(`{"lines":[{"sku":"a"},{"sku":"b"}]}`, `{"sku":"a"}`, `{"sku":"c"}`),
+			want:     "do not match its 2 line documents",
+		},
+		{
+			name:     "valid lines",
+			outcomes: []Outcome{done(lines)},
+			stored:   orders(`{"lines":[{"sku":"a"},{"sku":"b"}]}`, `{"sku":"a"}`, `{"sku":"b"}`),
+		},
+		{
+			name:   "unexpected document",
+			stored: map[string]storedOrder{"9": {Body: `{}`}},
+			want:   "9 is stored with content that was never sent",
+		},
 	}
 
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			wrong := auditOrders(tt.outcomes, tt.stored, words)
+			violations := auditOrders(tt.outcomes, tt.stored, words)
 			if tt.want == "" {
-				require.Empty(t, wrong)
+				require.Empty(t, violations)
 				return
 			}
-			require.Len(t, wrong, 1)
-			require.Contains(t, wrong[0], tt.want)
+			require.Len(t, violations, 1)
+			require.Contains(t, violations[0], tt.want)
 		})
 	}
 }
 
-func TestStoredSortsDocumentsIntoOrders(t *testing.T) {
+func TestStoredOrders_GroupsLines(t *testing.T) {
 	orders, err := storedOrders(map[string]string{
 		"1":             `{"id":"1","type":"order","order":{"amount":40},"request":{}}`,
 		"1~part.line-2": `{"id":"1~part.line-2","type":"line","line":{"sku":"b"}}`,
@@ -102,10 +155,17 @@ func TestStoredSortsDocumentsIntoOrders(t *testing.T) {
 		"2":             `{"id":"2","type":"order","order":{}}`,
 	})
 	require.NoError(t, err)
-	require.Equal(t, map[string]storedOrder{"1": {Body: `{"amount":40}`, Lines: []string{`{"sku":"a"}`, `{"sku":"b"}`}}, "2": {Body: `{}`}}, orders)
+	require.Equal(
+		t,
+		map[string]storedOrder{
+			"1": {Body: `{"amount":40}`, Lines: []string{`{"sku":"a"}`, `{"sku":"b"}`}},
+			"2": {Body: `{}`},
+		},
+		orders,
+	)
 }
 
-func TestStoredRefusesADocumentInAnotherForm(t *testing.T) {
+func TestStoredOrders_RejectsOtherFormats(t *testing.T) {
 	for _, text := range []string{`{`, `{"order":{}}`, `{"type":1}`, `{"type":"order"}`} {
 		_, err := storedOrders(map[string]string{"1": text})
 		require.ErrorContains(t, err, "document 1")
@@ -114,10 +174,10 @@ func TestStoredRefusesADocumentInAnotherForm(t *testing.T) {
 	require.ErrorContains(t, err, "line 1 of 1")
 }
 
-func TestGuardKnowsWhichDocumentBelongsToWhich(t *testing.T) {
-	guard, further := Guard("1~part.line-1")
-	require.True(t, further)
+func TestGuard_ReturnsParent(t *testing.T) {
+	guard, isPart := Guard("1~part.line-1")
+	require.True(t, isPart)
 	require.Equal(t, "1", guard)
-	_, further = Guard("1")
-	require.False(t, further)
+	_, isPart = Guard("1")
+	require.False(t, isPart)
 }

@@ -149,8 +149,8 @@ func takesUpOnce(f *fixture) {
 	f.moved(err, "TakeUp after Sent")
 }
 
-// awaitOverdue polls until a commit's outbox is overdue with the given attempt count, because Overdue
-// may read a lagging replica.
+// awaitOverdue polls until a commit's outbox is overdue with the given attempt count, because
+// Overdue may read a lagging replica.
 func (f *fixture) awaitOverdue(c worker.Commit, attempts int) worker.Unsent {
 	f.Helper()
 	for range 100 {

@@ -6,15 +6,15 @@ import (
 	"slices"
 )
 
-// completion is a completed delivery: the part of the log in which it must have been judged.
+// A completion is a completed delivery. It needs proof of the commit while it held the lock.
 type completion struct {
 	message      *message
 	from, until  int // positions of the lock and of the completion
 	lock, settle Event
-	judged       bool
+	proven       bool
 }
 
-func everyCompletionIsJudged(v *view, expect Expect) (checked int, broken []Violation) {
+func completionsAreProven(v *view, expect Expect) (checked int, violations []Violation) {
 	byDocument := map[string][]*completion{}
 	var order []string
 	for _, m := range v.messages {
@@ -23,13 +23,10 @@ func everyCompletionIsJudged(v *view, expect Expect) (checked int, broken []Viol
 			id := expect.DocumentID(m.key)
 			if expect.Ignored != nil && expect.Ignored(m.key) {
 				if slices.ContainsFunc(v.documents[id], touches) {
-					broken = append(
-						broken,
-						Violation{
-							What:   c.message.describe() + " stands for nothing, and document " + id + " was touched",
-							Events: []Event{c.lock, c.settle},
-						},
-					)
+					violations = append(violations, Violation{
+						What:   c.message.describe() + " should be ignored, but has document " + id,
+						Events: []Event{c.lock, c.settle},
+					})
 				}
 				continue
 			}
@@ -41,32 +38,29 @@ func everyCompletionIsJudged(v *view, expect Expect) (checked int, broken []Viol
 	}
 
 	for _, id := range order {
-		match(byDocument[id], judgements(v.documents[id]), func(*completion, int) bool { return true })
+		match(byDocument[id], proofs(v.documents[id]), func(*completion, int) bool { return true })
 		carrier := expect.Carrier(byDocument[id][0].message.key)
 		match(byDocument[id], carried(v, id, carrier),
 			func(c *completion, at int) bool { return missed(v.documents[id], c.from, at) })
 		for _, c := range byDocument[id] {
-			if !c.judged {
-				broken = append(
-					broken,
-					Violation{
-						What:   c.message.describe() + " was completed although this delivery learnt nothing of document " + id,
-						Events: []Event{c.lock, c.settle},
-					},
-				)
+			if !c.proven {
+				violations = append(violations, Violation{
+					What:   c.message.describe() + " was completed without writing or reading document " + id,
+					Events: []Event{c.lock, c.settle},
+				})
 			}
 		}
 	}
 
-	return checked, broken
+	return checked, violations
 }
 
-// touches reports whether an event wrote a document or found it. A read that found nothing is what
-// a message costs that is delivered again.
+// touches reports whether an event wrote or found a document. A 404 does not count, because any
+// redelivery causes a lookup.
 func touches(e Event) bool { return len(written(e)) > 0 || read(e) }
 
-// completions finds the completed deliveries of a message. Dead letters are completed by people,
-// who may discard them.
+// completions returns a message's completed deliveries. It skips dead letters, which an operator
+// may discard.
 func completions(m *message) []*completion {
 	if m.dead() {
 		return nil
@@ -80,7 +74,8 @@ func completions(m *message) []*completion {
 		c := &completion{message: m, from: e.Seq, until: e.Seq, lock: e, settle: e}
 		for _, l := range m.events {
 			if l.Seq < e.Seq && l.Effect && l.Lock == e.Lock && (l.Op == Lock || l.Op == ReceiveDeferred) {
-				c.from, c.lock = l.Seq, l
+				c.from = l.Seq
+				c.lock = l
 			}
 		}
 		found = append(found, c)
@@ -89,10 +84,9 @@ func completions(m *message) []*completion {
 	return found
 }
 
-// judgements finds the positions, among the events of one document, at which one delivery can have
-// learnt that the documents are committed: a write that went through, or a read that showed the
-// document. One position serves one delivery.
-func judgements(events []Event) []int {
+// proofs returns the positions of a document's successful writes and reads. Each proves the
+// commit to one delivery.
+func proofs(events []Event) []int {
 	var found []int
 	for _, e := range events {
 		if touches(e) && e.Note != Seeded {
@@ -102,8 +96,7 @@ func judgements(events []Event) []int {
 	return found
 }
 
-// carried finds the positions at which a document was read that had been created together with
-// another.
+// carried returns the positions of reads of carrier, if it was created together with id.
 func carried(v *view, id, carrier string) (found []int) {
 	together := false
 	for _, e := range v.documents[carrier] {
@@ -115,28 +108,26 @@ func carried(v *view, id, carrier string) (found []int) {
 	return found
 }
 
-// missed reports whether a read between two positions did not show the document.
+// missed reports whether a read between two positions failed to return the document.
 func missed(events []Event, from, until int) bool {
 	return slices.ContainsFunc(events, func(e Event) bool {
 		return e.Op == ReadDocument && !read(e) && from <= e.Seq && e.Seq < until
 	})
 }
 
-// read reports whether a document was read, by itself or as the first of a batch of nothing but
-// reads, which is the batch that succeeds without an effect. A reply that a fault made up has a
-// note.
+// read reports whether an event returned a document, by a point read or as the first operation of a
+// read-only batch. A note marks a response that a fault injected.
 func read(e Event) bool {
 	return e.Status == http.StatusOK && e.Note == "" && (e.Op == ReadDocument || e.Op == ExecuteBatch && !e.Effect)
 }
 
-// match gives each judgement to the delivery that was open at the time, that it fits, and that was
-// completed first.
-func match(completions []*completion, judgements []int, fits func(c *completion, at int) bool) {
+// match assigns each proof to the earliest completion that held its lock then and that fits.
+func match(completions []*completion, proofs []int, fits func(c *completion, at int) bool) {
 	slices.SortStableFunc(completions, func(a, b *completion) int { return cmp.Compare(a.until, b.until) })
-	for _, at := range judgements {
+	for _, at := range proofs {
 		for _, c := range completions {
-			if !c.judged && c.from <= at && at <= c.until && fits(c, at) {
-				c.judged = true
+			if !c.proven && c.from <= at && at <= c.until && fits(c, at) {
+				c.proven = true
 				break
 			}
 		}

@@ -53,6 +53,7 @@ func TestContract_InProcess(t *testing.T) {
 					TTL:          ttl,
 					Changes:      !ttl,
 					Transactions: !ttl,
+					Predicates:   !ttl,
 					TTLDelay:     time.Second,
 					Remove:       remove,
 				},

@@ -57,7 +57,7 @@ type sdkBroker struct {
 	queue  string
 
 	mu     sync.Mutex
-	shared *sessionClient                      // used by the next session acceptor
+	shared []*sessionClient                    // available to new session acceptors
 	last   atomic.Pointer[azservicebus.Client] // detects a factory that reuses its client
 }
 

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -41,8 +42,11 @@ type SessionReceiver interface {
 
 var _ SessionBroker = (*sdkBroker)(nil)
 
-// A sessionClient is a reference-counted client shared by several acceptors, because a connection
-// per session halves throughput. Once any acceptor retires it, new acceptors get a new client.
+// maxSessionClients bounds the connections that a worker accepts sessions on. One is not enough:
+// the SDK authorises every accept under a client-wide mutex, which takes several round trips.
+const maxSessionClients = 16
+
+// A sessionClient is a reference-counted client that acceptors may share.
 type sessionClient struct {
 	*azservicebus.Client
 	users int // guarded by sdkBroker.mu
@@ -53,16 +57,19 @@ func (b *sdkBroker) OpenSessions(context.Context) (SessionAcceptor, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if b.shared == nil {
+	if len(b.shared) < maxSessionClients {
 		client, err := b.newClient()
-		if err != nil {
+		switch {
+		case err == nil:
+			b.shared = append(b.shared, &sessionClient{Client: client})
+		case len(b.shared) == 0: // otherwise an existing client will do
 			return nil, err
 		}
-		b.shared = &sessionClient{Client: client}
 	}
 
-	b.shared.users++
-	return &sdkAcceptor{broker: b, client: b.shared}, nil
+	client := slices.MinFunc(b.shared, func(a, b *sessionClient) int { return a.users - b.users })
+	client.users++
+	return &sdkAcceptor{broker: b, client: client}, nil
 }
 
 type sdkAcceptor struct {
@@ -98,9 +105,7 @@ func (a *sdkAcceptor) retire() {
 	a.broker.mu.Lock()
 	defer a.broker.mu.Unlock()
 
-	if a.broker.shared == a.client {
-		a.broker.shared = nil
-	}
+	a.broker.shared = slices.DeleteFunc(a.broker.shared, func(c *sessionClient) bool { return c == a.client })
 }
 
 // Close closes the connection if this was its last user.

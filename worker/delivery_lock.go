@@ -106,6 +106,28 @@ func (l *lock) lose() (renewed bool) {
 // be valid at the broker.
 const minRenewal = 2 * time.Second
 
+// keepLocked renews the lock of d until stop is called, and calls lost if the lock is lost. Most
+// messages finish before their first renewal, so the goroutine starts only when that is due.
+func (w *Worker) keepLocked(ctx context.Context, d *delivery, lost context.CancelCauseFunc) (stop func()) {
+	// Renewal outlives a forced stop, because only a locked message can be abandoned.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+
+	w.deliveries.Add(1)
+	due := time.AfterFunc(d.lock.untilRenewal(), func() {
+		defer w.deliveries.Done()
+		if w.renewLockLoop(ctx, d) {
+			lost(ErrLockLost)
+		}
+	})
+
+	return func() {
+		cancel()
+		if due.Stop() {
+			w.deliveries.Done()
+		}
+	}
+}
+
 // renewLockLoop keeps the lock of d renewed until ctx ends or the lock is lost. A failed renewal is
 // retried until the lock expires by the local clock.
 func (w *Worker) renewLockLoop(ctx context.Context, d *delivery) (lost bool) {

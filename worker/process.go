@@ -92,15 +92,8 @@ func (w *Worker) processLocked(ctx context.Context, d *delivery) (*progress, act
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	// Renewal outlives a forced stop, because only a locked message can be abandoned.
-	renewing, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
-
-	w.deliveries.Go(func() {
-		if w.renewLockLoop(renewing, d) {
-			cancel(ErrLockLost)
-		}
-	})
+	stopRenewing := w.keepLocked(ctx, d, cancel)
+	defer stopRenewing()
 	defer w.unpark(d)
 
 	r, a := w.retryLoop(ctx, d)

@@ -173,6 +173,14 @@ func (c *config) settings() []setting {
 				"skip sender duplicates at one read per message",
 		},
 		{
+			env:      "WORKER_GROUP_COMMIT",
+			flag:     "group-commit",
+			fallback: "false",
+			kind:     boolValue(&c.worker.GroupCommit),
+			help: "commit messages that contend for a document in one transaction; handlers may then read " +
+				"uncommitted state, so they must not make external calls based on their reads",
+		},
+		{
 			env:  "WORKER_HASH_IGNORE",
 			flag: "hash-ignore",
 			kind: listValue("pointers", &c.worker.Admission.Ignore, parsePointer),

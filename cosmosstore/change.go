@@ -18,6 +18,10 @@ func (l layout) planChange(c worker.Commit, change worker.Change) (planned, erro
 		return p, storable.HandlerFault("a change of document %+q, which is outside partition %+q because the "+
 			"container is partitioned on /id", change.ID, c.PartitionKey())
 	}
+	if p.TTL > 0 && p.Kind != worker.ChangeDelete && l.defaultTTL == nil {
+		return p, incompatibility(fixTTLOff, "a change of document %+q has a TTL, but TTL is off on the container",
+			p.ID)
+	}
 	if v := c.Version; v != nil && v.Document == change.ID {
 		p.version = v
 	}
@@ -38,9 +42,6 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 	exact, err := storable.CheckContent(worker.Document{Name: p.ID, Content: p.Content})
 	if err != nil {
 		return err
-	}
-	if p.TTL > 0 && l.defaultTTL == nil {
-		return incompatibility(fixTTLOff, "a change of document %+q has a TTL, but TTL is off on the container", p.ID)
 	}
 	if err := storable.CheckSenderTTL(c, p.Change); err != nil && l.defaultTTL != nil {
 		return err

@@ -53,6 +53,8 @@ type committer struct {
 	ownReads []worker.Read
 	// checksDenied is true once a batch with read checks was forbidden.
 	checksDenied bool
+	// receipt is written with the change, unless it is nil.
+	receipt *receipt
 }
 
 // execute runs a committer on the store's connection and counts its requests.
@@ -70,9 +72,13 @@ func (s *Store) execute(ctx context.Context, k *committer) (worker.Outcome, erro
 	}
 
 	k.warnOfContentTTL(ctx)
-	k.warnOfMissingRecord(ctx)
 
-	o, err := k.run(ctx)
+	run := k.run
+	if k.needsReceipt() {
+		run = k.runWithReceipt
+	}
+
+	o, err := run(ctx)
 	if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
 		u.Ambiguous = k.stats.unconfirmedWrites > 0 // an earlier write may have succeeded
 	}
@@ -122,6 +128,9 @@ func (k *committer) try(ctx context.Context) (*worker.Outcome, error) {
 	if err := k.resolveVersion(ctx); err != nil {
 		return nil, err
 	}
+	if err := k.observeFences(ctx); err != nil {
+		return nil, err
+	}
 	if o, err := k.reread(ctx); o != nil || err != nil {
 		return o, err
 	}
@@ -152,6 +161,7 @@ func (k *committer) makePlan(ctx context.Context) (err error) {
 
 	if err == nil && k.state != stateClaimed {
 		k.protect(ctx)
+		k.planReceipt()
 	}
 
 	return err
@@ -295,17 +305,4 @@ func writeBatch(ctx context.Context, conn *connection, key azcosmos.PartitionKey
 	}
 
 	return w
-}
-
-// warnOfMissingRecord reports effects that need an inbox record in a container that cannot hold
-// one.
-func (k *committer) warnOfMissingRecord(ctx context.Context) {
-	if !k.commit.ImpliedRecord || k.commit.Version != nil || !k.conn.layout.byID() {
-		return
-	}
-
-	k.warnOnce(ctx, "a repeated message may be applied twice", Finding{
-		Text: "These WithoutRecord effects need an inbox record, which a container partitioned by /id cannot hold",
-		Fix:  "Use SetVersion with a version from the message, or a container with another partition key.",
-	})
 }

@@ -108,7 +108,7 @@ func (d document) ttl() time.Duration {
 
 // systemMembers are set by the service or the store on every write. Other names that begin with an
 // underscore belong to the user.
-var systemMembers = []string{"_rid", "_self", "_etag", "_attachments", "_ts", storable.MemberExact}
+var systemMembers = []string{"_rid", "_self", "_etag", "_attachments", "_ts", storable.MemberExact, memberReceipt}
 
 // own returns the document without system members.
 func (d document) own() document {

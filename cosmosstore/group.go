@@ -12,8 +12,9 @@ import (
 
 var _ worker.GroupStore = (*Store)(nil)
 
-// NewGroup implements [worker.GroupStore]. A group is one transactional batch with the inbox record,
-// documents and outbox of each message, and the last version of each document that they changed.
+// NewGroup implements [worker.GroupStore]. A group is one transactional batch with the inbox
+// record, documents and outbox of each message, and the last version of each document that they
+// changed.
 func (s *Store) NewGroup(outer worker.Store) worker.Group {
 	if outer != worker.Store(s) {
 		return nil
@@ -59,6 +60,7 @@ func (g *group) Add(ctx context.Context, c worker.Commit) *worker.Snapshot {
 			return nil
 		}
 	}
+
 	for _, o := range single.operations {
 		if !next.addWrite(o, c.Attempt) {
 			return nil
@@ -84,12 +86,21 @@ func (l layout) groupable(c worker.Commit) bool {
 		return change.Kind == worker.ChangePatch || change.Kind == worker.ChangeDelete
 	})
 
+	// An expiring document that is only read needs a reread, which a group does not make.
+	for _, read := range c.Reads {
+		changed := slices.ContainsFunc(c.Changes, func(change worker.Change) bool { return change.ID == read.ID })
+		if !changed && l.expires(read.Content) {
+			return false
+		}
+	}
+
 	// A message with its own partition may have a legacy marker, which needs a lookup.
 	shared := c.PartitionKey() != c.DocumentID
 	return recorded && shared && !partial && c.Claim == nil && c.Version == nil && len(l.uniqueKeys) == 0
 }
 
-// addRead adds a document to the read set. It returns false if the read missed a write of the group.
+// addRead adds a document to the read set. It returns false if the read missed a write of the
+// group.
 func (g *group) addRead(read worker.Read) bool {
 	if pending, ok := findRead(g.pending, read.ID); ok {
 		return pending.ETag == read.ETag
@@ -118,6 +129,7 @@ func (g *group) addWrite(o planned, attempt string) bool {
 	default:
 		g.changes = append(g.changes, o)
 	}
+
 	return true
 }
 
@@ -161,6 +173,15 @@ func (g *group) makePlan(partition string) {
 			g.plan.checked = true
 		}
 	}
+
+	changes := make([]worker.Change, len(g.changes))
+	for i, o := range g.changes {
+		changes[i] = o.Change
+	}
+	if fences := g.conn.layout.fenceWrites(partition, changes, g.reads); len(fences) > 0 {
+		g.plan.operations = append(g.plan.operations, fences...)
+		g.plan.checked = true
+	}
 }
 
 // Commit implements [worker.Group].
@@ -190,5 +211,6 @@ func (g *group) Commit(ctx context.Context) (worker.Outcome, error) {
 	if w.class == exists && w.index < g.plan.records {
 		outcome.Blocking = g.plan.operations[w.index].ID
 	}
+
 	return outcome, nil
 }

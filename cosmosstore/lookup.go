@@ -68,7 +68,7 @@ func (s *Store) Read(ctx context.Context, partition, id string) (state worker.St
 		return worker.State{}, err
 	}
 
-	found, err := l.current(ctx, id)
+	found, err := l.live(ctx, id)
 	switch {
 	case err != nil:
 		return worker.State{}, err
@@ -95,6 +95,11 @@ func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
 	r, err := l.marker(ctx)
 	if r == nil && err == nil {
 		r, err = l.record(ctx, ids)
+	}
+	if err == nil && (r == nil || r.Attempt == "") {
+		var receipted *worker.Record
+		_, receipted, err = l.findReceipt(ctx)
+		r = cmp.Or(receipted, r)
 	}
 
 	switch {

@@ -44,6 +44,15 @@ type planned struct {
 // changeCreate is the kind of an operation that creates a document.
 const changeCreate worker.ChangeKind = "create"
 
+// setMember plans a patch of one top-level member. It is a separate operation because a handler's
+// patch may already be at the limit of ten.
+func setMember(id, name string, value any) planned {
+	o := planned{Change: worker.Patch(id, worker.Set("/"+name, value))}
+	o.patch.AppendSet("/"+name, value)
+	o.body = encoded(o.patch)
+	return o
+}
+
 // addTo adds the operation to a batch.
 func (o planned) addTo(b *azcosmos.TransactionalBatch) {
 	var options azcosmos.TransactionalBatchItemOptions
@@ -71,7 +80,7 @@ func (o planned) addTo(b *azcosmos.TransactionalBatch) {
 func (l layout) compose(c worker.Commit, state string, now time.Time) (plan, error) {
 	if c.ImpliedRecord {
 		l.inboxRecords = true
-		c.WithoutRecord = l.byID() // such a partition has no room for a record
+		c.WithoutRecord = l.byID() // the change carries a receipt instead
 	}
 
 	if state != "" {
@@ -120,6 +129,10 @@ func (l layout) compose(c worker.Commit, state string, now time.Time) (plan, err
 			return plan{}, err
 		}
 		p.operations = append(p.operations, o)
+
+		if change.Kind == worker.ChangePatch && change.TTL > 0 {
+			p.operations = append(p.operations, setMember(change.ID, storable.MemberTTL, int64(change.TTL.Seconds())))
+		}
 	}
 
 	return p, p.checkBounds(len(c.Changes) > 0)

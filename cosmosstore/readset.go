@@ -28,23 +28,32 @@ func (k *committer) protect(ctx context.Context) {
 	l := k.conn.layout
 
 	var checks []planned
-	for _, read := range slices.Concat(k.commit.Reads, k.ownReads) {
+	var fenced []worker.Read
+	reads := slices.Concat(k.commit.Reads, k.ownReads)
+	for _, read := range reads {
 		if storable.IDProblem(read.ID) != "" || k.plan.bind(read) { // an invalid id is always absent
 			continue
 		}
 
-		checks = append(checks, l.checksOf(k.plan.partition, read)...)
-		if _, ok := findRead(k.commit.Reads, read.ID); ok {
+		_, byHandler := findRead(k.commit.Reads, read.ID)
+		if byHandler {
 			k.plan.rereads = append(k.plan.rereads, read)
 		}
+		if byHandler && l.expires(read.Content) {
+			fenced = append(fenced, read)
+		} else {
+			checks = append(checks, l.checksOf(k.plan.partition, read)...)
+		}
 	}
+
+	checks = append(checks, l.fenceWrites(k.plan.partition, k.commit.Changes, reads)...)
 	if len(checks) == 0 || !k.mayCheck() {
 		return
 	}
 
 	checked := k.plan
 	checked.operations = slices.Insert(slices.Clone(checked.operations), checked.records, checks...)
-	checked.rereads = nil
+	checked.rereads = fenced
 	checked.checked = true
 	if checked.checkBounds(true) != nil {
 		k.warnOnce(ctx, weakerIsolation, Finding{
@@ -112,13 +121,6 @@ func (l layout) checksOf(partition string, read worker.Read) []planned {
 	touch := planned{Change: worker.Change{Kind: worker.ChangePatch, ID: read.ID, ETag: read.ETag}}
 	touch.patch.AppendSet(touchPath, true)
 	touch.patch.AppendRemove(touchPath)
-
-	// Every write restarts the time to live. A document under the container's default is left to
-	// restart: a ttl member would stay, and cut its life short after the next real write.
-	if !read.ExpiresAt.IsZero() && valueOf[document](read.Content).ttl() > 0 {
-		touch.patch.AppendSet("/"+storable.MemberTTL, max(1, read.ExpiresAt.Unix()-time.Now().Unix()))
-	}
-
 	touch.body = encoded(touch.patch)
 	return []planned{touch}
 }
@@ -136,7 +138,7 @@ func (k *committer) rememberDenial(ctx context.Context) {
 
 	k.conn.checksDeniedUntil.Store(time.Now().Add(checksDeniedFor).UnixNano())
 	k.warnOnce(ctx, weakerIsolation, Finding{
-		Text: "The role does not permit the patch and delete operations that validate reads",
+		Text: "The role does not permit the patch, upsert and delete operations that validate reads",
 		Fix:  "Assign Cosmos DB Built-in Data Contributor for serializable isolation.",
 	})
 }

@@ -3,7 +3,6 @@ package worker_test
 import (
 	"context"
 	"log/slog"
-	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -28,13 +27,11 @@ func TestTakeOver_WarnsOfHiddenReconciler(t *testing.T) {
 	})
 }
 
-func TestWithoutRecord_WarnsWhenPartitionedByID(t *testing.T) {
+func TestWithoutRecord_PartitionedByID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		logs := &logBuffer{}
 		env := workertest.Start(t, func(o *testenv.Options) { o.PartitionKey = "/id" })
 		b := &bank{T: t, env: env, config: inPartition(t), options: env.StoreOptions()}
 		b.options.InboxRecords = false
-		b.options.Logger = slog.New(slog.NewJSONHandler(logs, nil))
 
 		p := b.replica(worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 			n, err := balanceOf(ctx, m, "p")
@@ -55,9 +52,8 @@ func TestWithoutRecord_WarnsWhenPartitionedByID(t *testing.T) {
 		b.write(setBalance("p", 1))
 		process("versioned", "versioned")
 		b.requireBalance("p", 2)
-		require.NotContains(b, logs.String(), "applied twice")
 
-		process("1", "2")
-		require.Equal(b, 1, strings.Count(logs.String(), "applied twice"))
+		process("1", "2", "1", "2")
+		b.requireBalance("p", 4)
 	})
 }

@@ -82,6 +82,7 @@ func Run(t *testing.T, open func(t *testing.T) worker.Store, o Options) {
 		{"an expired claim is taken over once", o.Changes && o.Bubble, takesClaimsOver},
 		{"an outdated read fails the commit", o.Transactions, rejectsOutdatedReads},
 		{"validation leaves documents unchanged", o.Transactions, leavesReadsUnchanged},
+		{"a change's TTL expires the document", o.Transactions && o.TTL && o.Bubble, expiresChanges},
 		{"an insert does not overwrite", o.Transactions, insertsOnce},
 		{"underscore members and nulls are stored", o.Transactions, keepsUserMembers},
 		{"a versioned delete makes older versions stale", o.Transactions, ordersDeletes},

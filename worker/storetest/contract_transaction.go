@@ -125,3 +125,20 @@ func keepsSteps(f *fixture) {
 		f.equal(steps, f.find(c).Steps, "the steps")
 	}
 }
+
+func expiresChanges(f *fixture) {
+	f.applies("first", "p", worker.Upsert("patched", []byte(`{}`)))
+
+	for _, change := range []worker.Change{
+		worker.Patch("patched", worker.Set("/n", 1)),
+		worker.Upsert("upserted", []byte(`{}`)),
+	} {
+		change.TTL = 5 * time.Second
+		f.applies("expire-"+change.ID, "p", change)
+
+		time.Sleep(3 * time.Second)
+		f.must(f.readSet("p", change.ID)[0].ETag != "", "%s expired early", change.ID)
+		time.Sleep(3*time.Second + f.options.TTLDelay)
+		f.must(f.readSet("p", change.ID)[0].ETag == "", "%s did not expire", change.ID)
+	}
+}

@@ -180,5 +180,5 @@ func (m *Mem) applyLocked(c worker.Change, old entity) (entity, error) {
 		return entity{}, storable.HandlerFault("a patch that cannot be applied to %q: %v", c.ID, err)
 	}
 
-	return m.newEntityLocked(content, old.ttl), nil
+	return m.newEntityLocked(content, cmp.Or(c.TTL, old.ttl)), nil
 }

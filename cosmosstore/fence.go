@@ -1,0 +1,86 @@
+package cosmosstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"time"
+
+	"github.com/orderworker/orderworker/internal/storable"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/identity"
+)
+
+// A read of an expiring document cannot be validated by a write to it. Any write restarts the TTL,
+// and lowering the ttl member to compensate would shorten the document's life after the next write.
+//
+// A fence document stands in for it. A commit that changes the document also writes its fence. A
+// commit that only read it reads the fence, rereads the document, and validates the fence in its
+// batch. The reread catches every earlier change, and the fence those that race with the batch.
+const (
+	typeFence = "fence"
+	// fenceTTL only has to outlast a commit in flight.
+	fenceTTL = time.Hour
+)
+
+func fenceID(id string) string { return hashedID(id, typeFence) }
+
+// hashedID returns a reserved document id that is valid whatever name contains.
+func hashedID(name, part string) string {
+	sum := sha256.Sum256([]byte(name))
+	return identity.PartDocumentID(hex.EncodeToString(sum[:]), part)
+}
+
+// expires reports whether a document expires. Its content is nil if it is absent.
+func (l layout) expires(content []byte) bool {
+	if content == nil || l.defaultTTL == nil {
+		return false
+	}
+	if !bytes.Contains(content, []byte(storable.MemberTTL)) { // spares most commits the decoding
+		return l.defaultLifetime() > 0
+	}
+	return cmp.Or(valueOf[document](content).ttl(), l.defaultLifetime()) > 0
+}
+
+// fenceWrites returns an upsert of the fence of each changed document that is known to expire.
+func (l layout) fenceWrites(partition string, changes []worker.Change, reads []worker.Read) []planned {
+	// A single blind change depends on nothing, so it can be ordered after a commit that misses it.
+	if len(changes) == 1 && len(reads) == 0 {
+		return nil
+	}
+
+	var writes []planned
+	for _, c := range changes {
+		read, wasRead := findRead(reads, c.ID)
+		setsTTL := c.TTL > 0 && c.Kind != worker.ChangeDelete || l.expires(c.Content)
+		if setsTTL || l.expires(read.Content) || !wasRead && l.defaultLifetime() > 0 {
+			id := fenceID(c.ID)
+			fence := l.document(partition, id, worker.Document{Type: typeFence, TTL: fenceTTL})
+			writes = append(writes, planned{Change: worker.Upsert(id, nil), body: fence.encode()})
+		}
+	}
+
+	return writes
+}
+
+// observeFences makes the plan depend on the fences of the expiring documents that it only read. It
+// must precede their reread.
+func (k *committer) observeFences(ctx context.Context) error {
+	known := len(k.ownReads)
+	for _, read := range k.plan.rereads {
+		if !k.mayCheck() || !k.conn.layout.expires(read.Content) {
+			continue
+		}
+		if _, err := k.observe(ctx, fenceID(read.ID)); err != nil {
+			return err
+		}
+	}
+
+	if len(k.ownReads) == known {
+		return nil
+	}
+
+	return k.makePlan(ctx)
+}

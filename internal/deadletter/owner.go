@@ -45,9 +45,10 @@ func foreignOwner(l *DeadLetter, s Settings) string {
 	return ""
 }
 
-// otherSettings explains how the worker's document ID or partition differs from c's, or returns "".
-// An empty c.DocumentID means that the message has no key under these settings.
-func otherSettings(l *DeadLetter, c worker.Commit) string {
+// otherSettings explains how the worker's document ID or partition differs from the preview's, or
+// returns "". A message that the preview did not admit has neither.
+func otherSettings(l *DeadLetter, preview worker.Result) string {
+	c := preview.Commit
 	id := l.documentID()
 	// The worker omits a partition that equals the document ID.
 	partition := cmp.Or(l.property(worker.PropertyPartition), id)
@@ -59,7 +60,10 @@ func otherSettings(l *DeadLetter, c worker.Commit) string {
 	hint := "WORKER_KEY and WORKER_CONSUMER determine the id"
 	switch {
 	case c.DocumentID == "" && differs(id, ""):
-		now = "it has no key"
+		return fmt.Sprintf(
+			"The worker accepted this message with the document id %s, but this command's settings reject it. "+
+				"Give it the worker's key, partition and body settings. %s: %s",
+			id, preview.Reason, preview.Detail)
 	case differs(id, c.DocumentID):
 	case c.DocumentID != "" && differs(partition, c.PartitionKey()):
 		where = "in the partition " + partition

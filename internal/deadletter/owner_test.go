@@ -125,6 +125,22 @@ func TestOwner_ForeignRecordIsNotProof(t *testing.T) {
 	})
 }
 
+func TestOwner_ReportsWhyReviewRejectsAdmittedMessage(t *testing.T) {
+	inBubble(t, setup{settings: ofProgram}, func(t *testing.T, w *fixture) {
+		n := w.deadLetterAsWorker("m5", map[string]any{worker.PropertyDocumentID: "m5"})
+
+		var c worker.Config
+		c.Admission.Body.MaxBytes = 2
+		other, err := worker.NewPipeline(c, w.store, worker.HandlerFunc(handle))
+		require.NoError(t, err)
+
+		item, err := deadletter.NewReviewer(w.broker(), other, w.journal, w.settings).Find(t.Context(), n)
+		require.NoError(t, err)
+		require.Equal(t, deadletter.OtherSettings, item.Verdict.Kind)
+		require.Contains(t, item.Verdict.Meaning(), "TooLarge")
+	})
+}
+
 func TestOwner_ReportsDifferentDocumentID(t *testing.T) {
 	for name, config := range map[string]func(*worker.Config){
 		"another consumer": func(c *worker.Config) { c.Admission.Consumer = "billing" },

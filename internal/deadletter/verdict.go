@@ -163,14 +163,13 @@ func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 		return Verdict{
 			Kind:   Unreadable,
 			Reason: reason.UnsupportedBody,
-			Detail: "Part of the message cannot be decoded: " + strings.Join(l.Damage,
-				"; ") + ".",
+			Detail: "Part of the message cannot be decoded: " + strings.Join(l.Damage, "; ") + ".",
 		}
 	}
 
 	migrated := l.EnqueuedAt.Before(s.OverlapUntil)
 	if !migrated && (r.Admitted || r.Cause == worker.CauseRefused) {
-		if detail := otherSettings(l, r.Commit); detail != "" {
+		if detail := otherSettings(l, r); detail != "" {
 			return Verdict{Kind: OtherSettings, Detail: detail}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/cosmosstore"
@@ -281,6 +282,43 @@ func TestGroupCommit_WaitingMembersHoldNoSlot(t *testing.T) {
 		b.requireBalance("a", 40)
 		require.Greater(b, slices.Max(b.groupSizes()), 2)
 	})
+}
+
+func TestGroupCommit_SurvivesShutdownWhileGathering(t *testing.T) {
+	for _, drain := range []time.Duration{time.Millisecond, time.Minute} {
+		withGroups(t, func(b *bank) {
+			b.config.DrainTimeout = drain
+			b.addStoreLatency()
+			for _, id := range numberedIDs(100) {
+				b.env.SendMessages(&azservicebus.Message{
+					MessageID:             &id,
+					Body:                  []byte(`{}`),
+					ApplicationProperties: map[string]any{"account": "p"},
+				})
+			}
+
+			ctx, stop := context.WithCancel(b.Context())
+			defer stop()
+
+			var runs atomic.Int64
+			h := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+				if runs.Add(1) == 10 {
+					stop()
+				}
+				time.Sleep(15 * time.Millisecond)
+				return adding(1)(ctx, m)
+			}
+
+			w, err := worker.New(b.config, b.env.Broker(), b.open(), worker.HandlerFunc(h))
+			require.NoError(b, err)
+			require.NoError(b, w.Run(ctx))
+			require.Greater(b, slices.Max(b.groupSizes()), 1)
+			require.Equal(b, drain == time.Minute, b.stored("a")["n"] == 100.0, "only a full drain finishes")
+
+			b.work(adding(1))
+			b.requireBalance("a", 100)
+		})
+	}
 }
 
 func TestGroupCommit_KeepsGainWithDuplicates(t *testing.T) {

@@ -184,8 +184,8 @@ func (r *progress) canJoin() bool {
 }
 
 // follow runs the handler on a group's pending state and offers the commit to the leader. If that
-// leaves the pass undecided, the message goes on waiting for its turn. follow reports whether it may
-// be invited again.
+// leaves the pass undecided, the message goes on waiting for its turn. follow reports whether it
+// may be invited again.
 func (p *Pipeline) follow(ctx context.Context, r *progress, g guards, in *invitation, runHandler step) (again bool) {
 	r.pending = in.pending
 	g.handler(ctx, r, runHandler)
@@ -261,8 +261,8 @@ func (p *Pipeline) confirmByGroup(ctx context.Context, r *progress, g guards, in
 	}
 }
 
-// awaitGroupWrites waits until no group write can still commit the message. A rerun sees other state
-// than the group did, so it might reject a message that a late write then applies.
+// awaitGroupWrites waits until no group write can still commit the message. A rerun sees other
+// state than the group did, so it might reject a message that a late write then applies.
 func (p *Pipeline) awaitGroupWrites(ctx context.Context, r *progress, g guards) {
 	for _, inFlight := range r.groupWrites {
 		if !supervise.Closed(inFlight) {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/cosmosstore"
+	"github.com/orderworker/orderworker/internal/fixture/simulation"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
@@ -322,6 +323,8 @@ func TestGroupCommit_SurvivesShutdownWhileGathering(t *testing.T) {
 }
 
 func TestGroupCommit_KeepsGainWithDuplicates(t *testing.T) {
+	simulation.Long(t)
+
 	elapsed := func(grouped bool, distance int) (d time.Duration) {
 		var ids []string
 		for i, id := range numberedIDs(150) {
@@ -385,7 +388,10 @@ func TestGroupCommit_BusyReplicaDoesNotStarveAnother(t *testing.T) {
 
 func TestGroupCommit_RejectsWrappedStore(t *testing.T) {
 	withGroups(t, func(b *bank) {
-		for _, wrapper := range []worker.Store{struct{ *cosmosstore.Store }{b.open()}, struct{ worker.Store }{b.open()}} {
+		for _, wrapper := range []worker.Store{
+			struct{ *cosmosstore.Store }{b.open()},
+			struct{ worker.Store }{b.open()},
+		} {
 			_, err := worker.NewPipeline(b.config, wrapper, adding(1))
 			require.ErrorContains(b, err, "group commit would bypass")
 		}

@@ -22,8 +22,8 @@ type Group interface {
 	Add(ctx context.Context, c Commit) *Snapshot
 	// Commit makes one attempt to apply all commits atomically, provided that the documents they
 	// read from the store are unchanged and that none has an inbox record yet. An error means that
-	// the write may have been applied, or may still be. Otherwise Outcome.Created reports whether it
-	// was, and Outcome.Blocking is set if one of the messages may be a duplicate.
+	// the write may have been applied, or may still be. Otherwise Outcome.Created reports whether
+	// it was, and Outcome.Blocking is set if one of the messages may be a duplicate.
 	Commit(ctx context.Context) (Outcome, error)
 }
 

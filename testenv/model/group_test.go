@@ -103,7 +103,9 @@ func TestScenarios_FormGroups(t *testing.T) {
 
 // inboxRecords returns the inbox records that a transaction wrote, in order.
 func inboxRecords(e history.Event) []history.Write {
-	return slices.DeleteFunc(slices.Clone(e.Writes), func(w history.Write) bool { return decode(w).Type != "inboxRecord" })
+	return slices.DeleteFunc(slices.Clone(e.Writes), func(w history.Write) bool {
+		return decode(w).Type != "inboxRecord"
+	})
 }
 
 // replayGroup replays a transaction with several inbox records as one commit per record. The states

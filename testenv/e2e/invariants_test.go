@@ -50,7 +50,7 @@ func TestInvariants_DetectInjectedBugs(t *testing.T) {
 		},
 		{
 			name: "drops the order lines",
-			want: "is stored with 2 lines and documents for 0",
+			want: "has 2 lines that do not match its 0 line documents",
 			wrap: withCommit(func(ctx context.Context, s worker.Store, c worker.Commit) (worker.Outcome, error) {
 				c.Documents = c.Documents[:1]
 				return s.Commit(ctx, c)

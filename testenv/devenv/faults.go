@@ -37,6 +37,9 @@ func randomFaults() []fault.Choice {
 		{Op: history.Complete, Phase: before, Probability: seldom, Action: fault.Reject("com.microsoft:server-busy")},
 		{Op: history.DeadLetter, Phase: before, Probability: seldom, Action: fault.DropReply()},
 		{Op: history.DeadLetter, Phase: after, Probability: seldom, Action: fault.DropReply()},
+		{Op: history.Defer, Phase: before, Probability: often, Action: fault.DropReply()},
+		{Op: history.Defer, Phase: after, Probability: often, Action: fault.DropReply()},
+		{Op: history.ReceiveDeferred, Phase: after, Probability: often, Action: fault.DropReply()},
 		{Op: history.Renew, Phase: before, Probability: often, Action: fault.Reply(500, 0)},
 		{Op: history.Complete, Phase: before, Probability: often, Action: fault.Wait(100 * time.Millisecond)},
 		// Lost sends and send responses.

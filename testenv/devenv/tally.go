@@ -18,7 +18,7 @@ type tally struct {
 	completed, documents     int
 	deliveries, maxDelivery  int
 	killed, stopped, started int
-	faults                   int
+	faults, deferrals        int
 	invariants               history.Report
 }
 
@@ -46,7 +46,10 @@ func (t *tally) add(r *round, run traffic.Run, report history.Report) {
 	}
 
 	for _, e := range run.Events {
-		if e.Op == history.Lock && e.Effect {
+		if e.Op == history.Defer && e.Effect {
+			t.deferrals++
+		}
+		if (e.Op == history.Lock || e.Op == history.ReceiveDeferred) && e.Effect {
 			t.deliveries++
 			t.maxDelivery = max(t.maxDelivery, e.Delivery)
 		}
@@ -81,6 +84,7 @@ func (t *tally) print(w io.Writer) {
 	fmt.Fprintf(w, "dead-lettered  %7d  %s\n", dead, listed)
 	fmt.Fprintf(w, "documents      %7d\n", t.documents)
 	fmt.Fprintf(w, "deliveries     %7d  at most %d of one message\n", t.deliveries, t.maxDelivery)
+	fmt.Fprintf(w, "deferrals      %7d\n", t.deferrals)
 	fmt.Fprintf(w, "faults         %7d\n", t.faults)
 	fmt.Fprintf(w, "workers        %7d  %d killed, %d stopped\n\n", t.started, t.killed, t.stopped)
 	fmt.Fprintf(w, "checked  failed  invariant\n")

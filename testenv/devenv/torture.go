@@ -19,8 +19,9 @@ import (
 // memory than two minutes.
 const roundLimit = 2 * time.Minute
 
-// drainLimit bounds the fault-free end of a round.
-const drainLimit = 90 * time.Second
+// drainLimit bounds the fault-free end of a round. Adopting the deferred messages of a killed
+// worker can take several scans, 30 seconds apart.
+const drainLimit = 3 * time.Minute
 
 // tortureLock is short, so that the deliveries of killed workers come back many times in a minute.
 const tortureLock = 6 * time.Second
@@ -49,7 +50,8 @@ responses are lost, and the store lags, throttles and has an outage. The time is
      that has an outage.
   3. shop claims each order and charges it at an HTTP provider that has an outage.
 
-From half a minute on, shop also gets poison messages.
+From half a minute on, shop also gets poison messages. With half of the seeds (2, 3, 6, 7 and so on),
+workers defer waiting messages instead of keeping them locked.
 
 Then the faults end, the queues drain, and the emulators' history is checked. If a guarantee was
 violated, the history is saved to a file and the exit code is 1.
@@ -79,6 +81,10 @@ func (o tortureOptions) validate() error {
 	}
 	return nil
 }
+
+// defers reports whether the workers use deferral. The seed's lowest bit already selects the
+// provider's reconciler.
+func (o tortureOptions) defers() bool { return o.seed&2 != 0 }
 
 func runTorture(ctx context.Context, o tortureOptions, sys system) error {
 	if err := errors.Join(o.validate(), o.find()); err != nil {
@@ -125,7 +131,7 @@ func (o tortureOptions) rounds(ctx context.Context, duration time.Duration, sys 
 
 // newRound starts an environment for one kind of work.
 func (o tortureOptions) newRound(kind work, sys system, seed uint64) (*round, error) {
-	settings := []string{"WORKER_DRAIN_TIMEOUT=3s"}
+	settings := []string{"WORKER_DRAIN_TIMEOUT=3s", fmt.Sprint("WORKER_RETRY_DEFER=", o.defers())}
 	r := &round{
 		sys:     sys,
 		options: o,

@@ -124,25 +124,39 @@ func match(before, after []json.RawMessage) (origins map[int]int, kept []bool) {
 	moved := func(_ int, element []byte) string { return string(element) }
 	edited := func(_ int, element []byte) string { return firstMember(element) }
 
-	for _, identify := range []func(int, []byte) string{untouched, moved, edited} {
-		candidates := map[string][]int{}
+	pair := func(identify func(int, []byte) string, needsEqualCounts bool) {
+		sources := map[string][]int{}
 		for i, element := range before {
 			if id := identify(i, element); !kept[i] && id != "" {
-				candidates[id] = append(candidates[id], i)
+				sources[id] = append(sources[id], i)
 			}
 		}
 
+		targets := map[string][]int{}
 		for i, element := range after {
-			id := identify(i, element)
-			if _, matched := origins[i]; matched || len(candidates[id]) == 0 {
+			if _, matched := origins[i]; !matched {
+				id := identify(i, element)
+				targets[id] = append(targets[id], i)
+			}
+		}
+
+		for id, from := range sources {
+			to := targets[id]
+			if needsEqualCounts && len(from) != len(to) {
 				continue
 			}
 
-			origins[i] = candidates[id][0]
-			kept[origins[i]] = true
-			candidates[id] = candidates[id][1:]
+			for n := range min(len(from), len(to)) {
+				origins[to[n]] = from[n]
+				kept[from[n]] = true
+			}
 		}
 	}
+
+	pair(untouched, false)
+	pair(moved, false)
+	// If elements share a first member and one was added or removed, any of them may be that one.
+	pair(edited, true)
 
 	return origins, kept
 }

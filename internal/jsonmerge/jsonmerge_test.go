@@ -96,6 +96,19 @@ func TestMerge_RejectsAmbiguousArrayEdit(t *testing.T) {
 	require.ErrorContains(t, err, `"lines"`)
 }
 
+func TestMerge_SharedFirstMember(t *testing.T) {
+	const stored = `{"lines":[{"bin":1,"sku":"a","units":1},{"bin":2,"sku":"a","units":2}]}`
+
+	got, err := edit(t, stored, func(o *order) { o.Lines = []line{{"a", 10}, {"a", 20}} })
+	require.NoError(t, err)
+	require.JSONEq(t, `{"lines":[{"bin":1,"sku":"a","units":10},{"bin":2,"sku":"a","units":20}]}`, got)
+
+	for _, lines := range [][]line{{{"a", 20}}, {{"a", 5}, {"a", 10}, {"a", 20}}} {
+		_, err = edit(t, stored, func(o *order) { o.Lines = lines })
+		require.ErrorIs(t, err, errAmbiguous)
+	}
+}
+
 // A type that declares everything must get exactly what it saved.
 func FuzzMerge(f *testing.F) {
 	f.Add(twoLines, `{"Lines":1,"lines":[{"bin":2},null,[1]]}`)

@@ -93,6 +93,10 @@ func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.
 			"the dead letter. If it did not, this releases the claim so that the message can be reprocessed."
 		switch v.Kind {
 		case ClaimExpired:
+			if v.Resumable && !c.Resolution.Done {
+				o.Refused = "No call is in doubt, and a recorded result cannot be withdrawn. " +
+					"Reprocess the message to continue with the recorded results, or discard it."
+			}
 		case InProgress:
 			o.Refused = v.fill(r.futile, "Resolving")
 		default:
@@ -104,7 +108,13 @@ func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.
 	}
 
 	if (a == Reprocess || a == Resubmit) && v.First() == Resolve && s.ManualClaims {
-		o.Refused = "The program does not retry a claim that is in doubt. Resolve the claim first."
+		const manual = "The program does not retry a claim that is in doubt. "
+		switch {
+		case !c.Restoring:
+			o.Refused = manual + "Resolve the claim first."
+		case a == Reprocess: // only a dead letter can be resolved
+			o.Refused = manual + "Restore the message to the queue (--as resubmit), then resolve its new dead letter."
+		}
 	}
 
 	if l.replaced {

@@ -173,3 +173,34 @@ func TestResolve_RejectsOtherStates(t *testing.T) {
 		require.Equal(t, 3, w.count(dead).Total())
 	})
 }
+
+func TestResolve_RefusesNotDoneForCompletedSteps(t *testing.T) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		next := func(m worker.Message) error {
+			_, err := worker.Once(t.Context(), m, "charge", func(context.Context) (int, error) { return 40, nil })
+			return errors.Join(err, errors.New("sold out"))
+		}
+		w.claims(t, &next)
+		w.pipeline.Process(t.Context(), deadletter.Parse(encode(t, message("m", `{}`))).Received())
+
+		out := w.act(resolve(false, ""), w.deadLetter("SoldOut", message("m", `{}`)))[0]
+		require.Equal(t, deadletter.Refused, out.Result)
+		require.Contains(t, out.Detail, "cannot be withdrawn")
+	})
+}
+
+func TestOfferOf_RestoresClaimInDoubtToQueue(t *testing.T) {
+	letter := deadletter.Parse(encode(t, message("m", `{}`)))
+	verdict := deadletter.Verdict{Kind: deadletter.ClaimExpired}
+	settings := deadletter.Settings{Queue: "orders", ManualClaims: true}
+	settings.Duplicates.Known = true
+
+	refusal := func(a deadletter.Action, restoring bool) string {
+		choice := deadletter.Choice{Restoring: restoring}
+		return deadletter.OfferOf(a, letter, verdict, settings, choice, time.Now()).Refused
+	}
+
+	require.Contains(t, refusal(deadletter.Resubmit, false), "Resolve the claim first")
+	require.Contains(t, refusal(deadletter.Reprocess, true), "--as resubmit")
+	require.Empty(t, refusal(deadletter.Resubmit, true))
+}

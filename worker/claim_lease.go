@@ -24,13 +24,15 @@ type lease struct {
 	// stopRenewing belongs to the delivery's goroutine.
 	stopRenewing context.CancelFunc
 
-	mu      sync.Mutex
-	claim   ClaimRecord
-	history claimHistory
-	started map[string]bool // steps that this run has called and that may have taken effect
-	acted   bool            // this run may have had an external effect
-	stuck   <-chan struct{} // open while a store call that ignored its context is running
-	cost    cost
+	mu       sync.Mutex
+	claim    ClaimRecord
+	history  claimHistory
+	started  map[string]bool // steps that this run has called and that may have taken effect
+	reached  map[string]bool // steps whose result this run has received
+	usesOnce bool            // this run has called Once, so its steps are its only external effects
+	acted    bool            // this run may have had an external effect
+	stuck    <-chan struct{} // open while a store call that ignored its context is running
+	cost     cost
 }
 
 // claimHistory is what a claim inherits from earlier attempts.
@@ -51,6 +53,7 @@ func (p *Pipeline) newLease(message Commit, claim ClaimRecord, history claimHist
 		claim:        claim,
 		history:      history,
 		started:      map[string]bool{},
+		reached:      map[string]bool{},
 	}
 	l.history.steps = slices.Clone(history.steps)
 	l.lost, l.markLost = context.WithCancel(context.Background())
@@ -179,6 +182,10 @@ func (l *lease) markActed(declared bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	if l.usesOnce && !declared {
+		return
+	}
+
 	l.acted = true
 	if declared && replayable(l.history.steps) {
 		l.history.steps = append(l.history.steps, Step{})
@@ -192,8 +199,19 @@ func (l *lease) clearDoubt() {
 	l.history = claimHistory{steps: completedSteps(l.history.steps)}
 }
 
-// replayable reports whether the handler uses Once and every step has a result.
+// replayable reports whether the handler uses Once and no external call is in doubt.
 func (l *lease) replayable() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if len(l.history.steps) > 0 {
+		return replayable(l.history.steps)
+	}
+	return l.usesOnce && !l.acted && !l.history.inDoubt // a failed step leaves no entry
+}
+
+// stepsCompleted reports whether the claim has steps and each has a result.
+func (l *lease) stepsCompleted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return replayable(l.history.steps)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"unicode/utf8"
 )
@@ -51,6 +52,9 @@ func (r Record) PendingStep() string {
 // it is marked [InDoubt] or ctx has ended. An intent without a result goes to the [Reconciler] or
 // the [ClaimPolicy].
 //
+// The name identifies the call: a second Once with the same name gets the first one's result, so
+// calls in a loop need a name each.
+//
 // The result is stored as JSON of at most [MaxOutcome] bytes, and every run gets the decoded value.
 // A message can have 16 steps. Outside a worker or pipeline, as in a unit test, Once just calls fn.
 func Once[T any](ctx context.Context, m Message, name string, fn func(context.Context) (T, error)) (T, error) {
@@ -65,9 +69,16 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 		return value, fmt.Errorf("worker: Once requires a UTF-8 name of 1 to %d bytes", maxStepName)
 	}
 
-	result, err := u.lease.step(ctx, name, func() (any, error) { return fn(ctx) })
+	result, err := u.step(ctx, name, func() (any, error) { return fn(ctx) })
 	if err != nil {
 		return value, err
+	}
+
+	// This is not an error, because middleware may call the handler again within a run.
+	if u.lease.reach(name) {
+		u.pipeline.logger.LogAttrs(ctx, slog.LevelWarn, "step name reused in one run; Once skipped the call",
+			slog.String("message_id", m.MessageID),
+			slog.String("fix", "Give each external call its own name; see docs/claims.md."))
 	}
 
 	if err := json.Unmarshal(result, &value); err != nil {
@@ -78,13 +89,14 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 }
 
 // step returns the recorded result of a step, calling fn if there is none.
-func (l *lease) step(ctx context.Context, name string, fn func() (any, error)) ([]byte, error) {
+func (u *run) step(ctx context.Context, name string, fn func() (any, error)) ([]byte, error) {
+	l := u.lease
 	result, undo, err := l.beginStep(name)
 	if result != nil || err != nil {
 		return result, err
 	}
 
-	_, err = l.save(ctx)
+	err = u.saveIntent(ctx, name)
 	if err == nil && l.lost.Err() != nil {
 		err = ErrClaimLost
 	}
@@ -114,10 +126,41 @@ func (l *lease) step(ctx context.Context, name string, fn func() (any, error)) (
 	return result, nil
 }
 
+// saveIntent stores the intent of a step. It fails after another store call has failed, because
+// the run will be discarded and may have reached this step only as a fallback.
+func (u *run) saveIntent(ctx context.Context, name string) error {
+	call := storeCall{step: name}
+	u.noteCall(ctx, call, nil) // the handler may be retrying this step
+
+	err := u.storeError()
+	if err == nil {
+		_, err = u.lease.save(ctx)
+	}
+	if isStoreError(err) {
+		u.noteCall(ctx, call, err)
+	}
+	return err
+}
+
+// reach records that the run has received a step's result, and reports whether it had before.
+func (l *lease) reach(name string) (again bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	again = l.reached[name]
+	l.reached[name] = true
+	return again
+}
+
 // beginStep returns a step's result, or adds its intent and returns a function that withdraws it.
 func (l *lease) beginStep(name string) (result []byte, undo func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	if !l.usesOnce {
+		l.usesOnce = true
+		l.acted = false // any failed read preceded the first external call
+	}
 
 	named := func(s Step) bool { return s.Name == name }
 	i := slices.IndexFunc(l.history.steps, named)

@@ -200,7 +200,9 @@ func (p *Pipeline) runClaimed(ctx context.Context, r *progress) {
 		return
 	}
 
-	if r.handlerRetries() && l.inDoubt() && p.claims.OnExpired == Intervene && p.reconciler(r.Message) == nil {
+	// A run that returned effects has made its call. Retrying would repeat it under either policy.
+	needsOperator := p.claims.OnExpired == Intervene || r.Cause == CauseHandlerError && r.run.err == nil
+	if r.handlerRetries() && l.inDoubt() && needsOperator && p.reconciler(r.Message) == nil {
 		r.leaveInDoubt(r.Detail)
 	}
 }
@@ -213,7 +215,7 @@ func (p *Pipeline) concludeClaim(ctx context.Context, r *progress, g guards) {
 	}
 
 	// Releasing the claim of a message that had external effects would let a duplicate repeat them.
-	if r.Cause == CauseIgnored && (r.stage == stagePrepared || l.replayable()) {
+	if r.Cause == CauseIgnored && (r.stage == stagePrepared || l.stepsCompleted()) {
 		r.Commit.Reads = nil // confirm has checked them
 		p.accept(ctx, r, Effects{resolved: true})
 		g.store(ctx, r, p.commit)

@@ -38,12 +38,14 @@ func Query[T any](ctx context.Context, m Message, predicate string, args ...any)
 
 	documents, err := u.query(ctx, predicate, args)
 	if err != nil {
+		u.readFailed()
 		return nil, err
 	}
 
 	values := make([]T, len(documents))
 	for i, d := range documents {
 		if err := json.Unmarshal(d.Content, &values[i]); err != nil {
+			u.readFailed()
 			return nil, fmt.Errorf("worker: Query: decode document %q: %w", d.ID, err)
 		}
 	}
@@ -69,6 +71,9 @@ func (u *run) query(ctx context.Context, predicate string, args []any) ([]Read, 
 		result, err = store.Query(ctx, u.partition, predicate, args)
 		return cost{result.Calls, result.Charge}, err
 	})
+	if err == nil || isStoreError(err) { // an invalid query is the handler's to deal with
+		u.noteCall(ctx, storeCall{query: fmt.Sprint(predicate, args)}, err)
+	}
 
 	u.mu.Lock()
 	defer u.mu.Unlock()

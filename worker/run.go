@@ -27,8 +27,9 @@ type run struct {
 	err     error
 
 	// A handler may read from several goroutines, and may outlive its timeout.
-	mu   sync.Mutex
-	seen observations
+	mu       sync.Mutex
+	seen     observations
+	failures map[storeCall]storeFailure
 }
 
 // observations are what a run has learned from the store and from routers.
@@ -44,10 +45,8 @@ type observations struct {
 	// usedPending is true after a read of a pending document, and usedQuery after a query.
 	usedPending bool
 	usedQuery   bool
-	// failed holds the store errors of protected reads that never succeeded, by id.
-	failed map[string]error
-	route  route
-	cost   cost
+	route       route
+	cost        cost
 }
 
 // cost counts store requests and their request units.
@@ -93,20 +92,14 @@ func (u *run) Read(ctx context.Context, id string) (State, error) {
 		state, err = u.fetch(ctx, id)
 	}
 
-	u.mu.Lock()
-	defer u.mu.Unlock()
-
+	u.noteCall(ctx, storeCall{document: id}, err)
 	if err != nil && !errors.Is(err, ErrNotFound) {
-		if ctx.Err() == nil {
-			if u.seen.failed == nil {
-				u.seen.failed = map[string]error{}
-			}
-			u.seen.failed[id] = err
-		}
 		return state, err
 	}
 
-	delete(u.seen.failed, id)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+
 	first, repeated := findRead(u.seen.reads, id)
 	switch {
 	case !repeated:
@@ -167,16 +160,6 @@ func (u *run) observed() observations {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.seen
-}
-
-// readError returns the error of a protected read that never succeeded, or nil.
-func (u *run) readError() error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, err := range u.seen.failed {
-		return err
-	}
-	return nil
 }
 
 // routed records the choice of a router.

@@ -12,7 +12,7 @@ var claimedReadBackoff = backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * t
 
 // readStore calls read, bounded by the store timeout.
 //
-// A claimed run without recorded steps may already have made its external call, which a new run
+// A claimed run that has not used Once may already have made its external call, which a new run
 // would repeat. It therefore retries through an outage for half of its remaining time, leaving the
 // rest to the handler. If the store still fails, the claim stays in doubt.
 func (u *run) readStore(ctx context.Context, read func(context.Context) (cost, error)) error {
@@ -24,7 +24,7 @@ func (u *run) readStore(ctx context.Context, read func(context.Context) (cost, e
 
 	for n := 0; ; n++ {
 		err := u.tryRead(ctx, read)
-		if !isStoreError(err) || u.lease == nil || u.lease.replayable() {
+		if err == nil || errors.Is(err, ErrNotFound) || u.lease == nil || u.lease.replayable() {
 			return err
 		}
 
@@ -35,7 +35,7 @@ func (u *run) readStore(ctx context.Context, read func(context.Context) (cost, e
 		}
 
 		if !transient || wait > time.Until(giveUp) || !backoff.Sleep(ctx, wait) {
-			u.lease.markActed(false)
+			u.readFailed()
 			return err
 		}
 	}

@@ -35,7 +35,7 @@ func (p *Pipeline) transact(ctx context.Context, r *progress, g guards) {
 // prepare waits for the partition, claims the message if configured, and runs the handler.
 func (p *Pipeline) prepare(ctx context.Context, r *progress, g guards) {
 	// After a failed read, the run waits for the store like any other store call.
-	needsStore := r.run != nil && (isStoreError(r.run.err) || r.run.readError() != nil)
+	needsStore := r.run != nil && (isStoreError(r.run.err) || r.run.storeError() != nil)
 	if r.run != nil {
 		r.run = nil
 		r.Commit.Attempt = rand.Text()
@@ -99,13 +99,15 @@ func (p *Pipeline) execute(ctx context.Context, r *progress, h Handler) {
 	r.Commit.Reads = seen.reads
 	r.reset()
 
-	// A handler that took a failed read for "not found" must not overwrite or reject on that basis.
-	readErr := u.readError()
+	storeErr := u.storeError()
+	unreadErr := u.checkUnread()
 	switch {
-	case readErr != nil && !r.running() && (r.lease == nil || r.lease.replayable()):
-		r.failed(ctx, readErr)
+	case storeErr != nil && !r.running():
+		r.failed(ctx, storeErr)
 	case u.err != nil:
 		r.handlerFailed(ctx, u.err)
+	case unreadErr != nil:
+		r.handlerFailed(ctx, unreadErr)
 	default:
 		p.accept(ctx, r, u.effects)
 	}

@@ -63,6 +63,7 @@ func Load[T any](ctx context.Context, m Message, id string) (*Doc[T], error) {
 
 	d := &Doc[T]{Exists: true, id: id, stored: state.Content}
 	if err := decodeJSON(d.stored, &d.Value); err != nil {
+		runOf(ctx, m).readFailed()
 		return nil, fmt.Errorf("worker: document %q %w", id, err)
 	}
 

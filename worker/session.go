@@ -56,12 +56,16 @@ type session struct {
 }
 
 func (w *Worker) newSession(c *sessionConnection, r SessionReceiver) *session {
+	// Accepting has attached the link. Unless told so, it would serialise the completions.
+	link := receiver.NewLink(r, w.pool)
+	link.Succeeded()
+
 	c.users.Add(1)
 	return &session{
 		w:          w,
 		connection: c,
 		receiver:   r,
-		link:       receiver.NewLink(r, w.pool),
+		link:       link,
 		lock:       newLock([16]byte{}, w.config.LockDuration, new(r.LockedUntil())),
 		mark:       w.newSessionMark(c, r),
 		yielded:    make(chan struct{}),

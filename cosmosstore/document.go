@@ -1,7 +1,6 @@
 package cosmosstore
 
 import (
-	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -81,15 +80,6 @@ func timeText(t time.Time) string {
 		return ""
 	}
 	return string(text)
-}
-
-// encode returns the document with sorted members. HTML escaping is off, to save space.
-func (d document) encode() []byte {
-	var text bytes.Buffer
-	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(d) // each member is JSON
-	return bytes.TrimSuffix(text.Bytes(), []byte("\n"))
 }
 
 // state returns the document as a handler reads it, with exact numbers and no system members.

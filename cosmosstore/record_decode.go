@@ -93,17 +93,6 @@ func (d document) record(now time.Time) worker.Record {
 	return r
 }
 
-// valueOf decodes raw. It returns the zero value if raw is absent or has another type.
-func valueOf[T any](raw json.RawMessage) T {
-	var v, none T
-	if json.Unmarshal(raw, &v) != nil {
-		return none
-	}
-	return v
-}
-
-func stringOf(raw json.RawMessage) string { return valueOf[string](raw) }
-
 // fingerprintOf requires both an intact hash and its parameters. The hash of an unknown algorithm
 // cannot be validated; its parameters are rejected later.
 func fingerprintOf(hash, parameters json.RawMessage) *fingerprint.Fingerprint {

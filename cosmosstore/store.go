@@ -78,7 +78,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	s := &Store{requests: &requestPolicy{timeout: o.RequestTimeout}}
 	if o.Transport == nil {
 		s.http = newHTTPClient(o.RootCAs)
-		o.Transport = s.http
+		o.Transport = coalescingTransport{s.http}
 	}
 
 	o.Transport = limitedTransport{o.Transport}

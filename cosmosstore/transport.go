@@ -1,9 +1,11 @@
 package cosmosstore
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"io"
 	"net"
 	"net/http"
 	"time"
@@ -23,6 +25,7 @@ func newHTTPClient(roots *x509.CertPool) *http.Client {
 			Proxy:                 http.ProxyFromEnvironment,
 			DialContext:           dialer.DialContext,
 			ForceAttemptHTTP2:     true,
+			WriteBufferSize:       writeBufferBytes,
 			MaxIdleConns:          200,
 			MaxIdleConnsPerHost:   100,
 			IdleConnTimeout:       90 * time.Second,
@@ -67,4 +70,28 @@ func (b limitedTransport) Do(r *http.Request) (*http.Response, error) {
 		resp.Body = http.MaxBytesReader(nil, resp.Body, maxResponseBytes)
 	}
 	return resp, err
+}
+
+// writeBufferBytes holds the headers and body of a typical commit.
+const writeBufferBytes = 16 << 10
+
+// coalescingTransport sends a small HTTP/1.1 request in one write. net/http flushes the headers
+// separately unless it recognises the body as in-memory, which azcore's wrapper prevents.
+type coalescingTransport struct{ policy.Transporter }
+
+// Do implements policy.Transporter.
+func (t coalescingTransport) Do(r *http.Request) (*http.Response, error) {
+	if r.ContentLength <= 0 || r.ContentLength > writeBufferBytes {
+		return t.Transporter.Do(r)
+	}
+	defer r.Body.Close()
+
+	body := make([]byte, r.ContentLength)
+	if _, err := io.ReadFull(r.Body, body); err != nil {
+		return nil, err
+	}
+
+	buffered := *r
+	buffered.Body = io.NopCloser(bytes.NewReader(body))
+	return t.Transporter.Do(&buffered)
 }

@@ -59,8 +59,8 @@ model: ## Check SEEDS (2000) generated scenarios, from SEED (1) on, against a se
 torture: build ## Inject crashes and faults into real processes for MINUTES (1) with SEED, then audit
 	@./bin/devenv torture --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED))
 
-bench: ## Compare throughput, round trips and request charge with a plain SDK loop
-	$(GO) test -run '^$$' -bench . -benchtime 1x ./testenv/bench
+bench: ## Compare the worker with hand-written SDK loops; WORKLOADS=regexp selects, LONG=1 extends
+	@$(GO) -C testenv/bench test -run TestTable -timeout 0 -table -workloads '$(value WORKLOADS)' $(if $(LONG),-long)
 
 conformance: ## Run the Azure Go SDKs' own tests against the emulators
 	./testenv/conformance/run.sh

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// cpuTime returns the processor time of this process so far. Unlike elapsed time it hardly depends
-// on what else runs.
+// cpuTime returns the CPU time that this process has used. Other load on the machine affects it far
+// less than elapsed time.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {

@@ -1,9 +1,7 @@
-// Package bench measures the worker on the embedded environment: its throughput against bare loops
-// over the same SDK clients, what each outcome costs in round trips and request units, and its
-// memory. It has no code of its own; make bench runs it.
+// Package bench compares the worker with hand-written SDK loops on the embedded emulators. It
+// contains only tests.
 //
-// Throughput in real time depends on the machine and is only printed. What does not depend on it is
-// asserted in tests: the counts of round trips, the request charge of each outcome, and, in the
-// fake time of a testing/synctest bubble, how close the worker comes to the ideal of its slots when
-// every round trip takes time.
+// Wall-clock throughput depends on the machine, so make bench prints it and nothing asserts it. The
+// tests assert round trips, request charges, and throughput ratios in the simulated time of
+// testing/synctest, where computation is free. See docs/performance.md.
 package bench

@@ -1,0 +1,197 @@
+package bench_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"runtime"
+	"runtime/pprof"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/testenv/history"
+)
+
+// A trial is one consumer draining one backlog on fresh emulators.
+type trial struct {
+	*env
+	workload    workload
+	handlerRuns atomic.Int64
+}
+
+// A result holds a trial's measurements. All but rate are per message.
+type result struct {
+	rate        float64       // messages per second
+	cpu         time.Duration // includes the emulators
+	handlerRuns float64
+	requests    float64 // Cosmos DB round trips
+	charge      float64 // request units
+}
+
+// measure runs a trial and verifies its outcome.
+func measure(t *testing.T, n network, w workload, c consumer) result {
+	t.Helper()
+
+	r := &trial{workload: w}
+	withLabel("emulators for "+c.name, func() { r.env = newEnv(t, n, w.sessionLength > 0) })
+	defer r.close()
+
+	r.fill()
+	if c.prepare != nil {
+		c.prepare(r)
+		r.handlerRuns.Store(0)
+	}
+	setupEvents := len(r.History.Events())
+
+	res := r.drain(c)
+	r.verify()
+
+	for _, e := range r.History.Events()[setupEvents:] {
+		if isStoreRequest(e) {
+			res.requests++
+			res.charge += e.Charge
+		}
+	}
+	res.requests /= float64(w.messages)
+	res.charge /= float64(w.messages)
+	res.handlerRuns = float64(r.handlerRuns.Load()) / float64(w.messages)
+	return res
+}
+
+// withLabel labels the goroutines that f starts, for go tool pprof -tagfocus.
+func withLabel(side string, f func()) {
+	pprof.Do(context.Background(), pprof.Labels("side", side), func(context.Context) { f() })
+}
+
+// isStoreRequest reports whether e is a Cosmos DB request for documents other than the manifest.
+func isStoreRequest(e history.Event) bool {
+	metadata := e.Op == history.ReadAccount || e.Op == history.ReadContainer || history.IsManifest(e.Key)
+	return strings.HasPrefix(e.Op, "cosmosdb.") && !metadata
+}
+
+// entities returns the number of documents that exist before the first message.
+func (w workload) entities() int {
+	switch w.target {
+	case ownEntity:
+		return w.messages
+	case hotEntity:
+		return 1
+	}
+	return 0
+}
+
+// entity returns the body of message i.
+func (w workload) entity(i int) entity {
+	if w.target == hotEntity {
+		i = 0
+	}
+
+	id := fmt.Sprint("e-", i)
+	e := entity{ID: id, PK: id, Version: 1, Count: 1}
+	e.Note = strings.Repeat("x", cmp.Or(w.bodySize, 400)-len(encode(e)))
+	return e
+}
+
+// fill stores the entities and enqueues the backlog.
+func (r *trial) fill() {
+	w := r.workload
+	for i := range w.entities() {
+		stored := w.entity(i)
+		stored.Version = 9
+		stored.Count = 0
+		require.NoError(r.t, r.Account.Seed(r.Database, r.Container, string(encode(stored))))
+	}
+
+	for i := range w.messages {
+		m := newMessage(strconv.Itoa(i), string(encode(w.entity(i))))
+		if w.sessionLength > 0 {
+			m.Properties.GroupID = new(strconv.Itoa(i / w.sessionLength))
+		}
+		r.send(m)
+	}
+}
+
+// finished returns the number of messages that are settled and whose outgoing messages are sent.
+func (r *trial) finished() int {
+	n := r.workload.messages - r.backlog()
+	if r.workload.outgoing > 0 {
+		n = min(n, r.counts(destination).Active/r.workload.outgoing)
+	}
+	return n
+}
+
+// drain runs c until all work is done.
+func (r *trial) drain(c consumer) result {
+	if r.network.sockets {
+		runtime.GC() // so this trial does not pay for the garbage of the previous one
+	}
+
+	var stop func()
+	withLabel(c.name, func() { stop = c.start(r) })
+	defer stop()
+
+	w := r.workload
+	res := r.steadyState(w.messages, r.finished)
+
+	// Outboxes are deleted after their messages are sent.
+	r.await(func() bool { return r.finished() == w.messages })
+	r.await(func() bool { return len(r.Stored()) <= w.entities()+w.messages*w.documents })
+	return res
+}
+
+// steadyState measures rate and CPU time while finished rises from 10% to 90% of total. That
+// excludes connecting, the worker's slow start, and the tail in which slots are idle.
+func (e *env) steadyState(total int, finished func() int) result {
+	e.await(func() bool { return finished() > total/10 })
+	first := finished()
+	start := time.Now()
+	startCPU := cpuTime()
+
+	e.await(func() bool { return finished() > total*9/10 })
+	n := finished() - first
+	require.Positive(e.t, n, "the backlog is too small to measure")
+
+	return result{rate: float64(n) / time.Since(start).Seconds(), cpu: (cpuTime() - startCPU) / time.Duration(n)}
+}
+
+// verify checks that every message took effect exactly once.
+func (r *trial) verify() {
+	w := r.workload
+	require.Zero(r.t, r.counts(source).Total(), "remaining or dead-lettered messages")
+	require.Equal(r.t, w.messages*w.outgoing, r.counts(destination).Active, "outgoing messages")
+	require.Equal(r.t, w.entities()+w.messages*w.documents, len(r.Stored()), "documents")
+
+	for _, d := range r.Account.Documents(r.Database, r.Container) {
+		if strings.HasPrefix(d.ID, "e-") {
+			stored, err := decode([]byte(d.Body))
+			require.NoError(r.t, err)
+			require.Equal(r.t, w.messages*w.increments/w.entities(), stored.Count, "count of %s", d.ID)
+		}
+	}
+
+	if w.sessionLength > 0 {
+		r.verifySessionOrder()
+	}
+}
+
+func (r *trial) verifySessionOrder() {
+	length := r.workload.sessionLength
+	committed := map[int]int{} // by session
+
+	for _, e := range r.History.Events() {
+		if e.Op != history.CreateDocument || !e.Effect || history.IsManifest(e.Key) {
+			continue
+		}
+
+		i, err := strconv.Atoi(e.Key)
+		require.NoError(r.t, err)
+		require.Equal(r.t, committed[i/length], i%length, "position of message %d in its session", i)
+		committed[i/length]++
+	}
+	require.Len(r.t, committed, r.workload.messages/length)
+}

@@ -1,0 +1,200 @@
+package bench_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/testenv/servicebus"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/admission"
+)
+
+const (
+	queueConcurrency = 64
+	// sessionConcurrency is the worker's default.
+	sessionConcurrency = 16
+)
+
+// A target is the stored state that a workload's messages change.
+type target int
+
+const (
+	noEntity  target = iota
+	ownEntity        // one entity per message
+	hotEntity        // one entity for all messages
+)
+
+// A workload is a backlog, the consumers to compare on it, and the result that they must produce.
+type workload struct {
+	name string
+	// extra workloads run only in the long form or when selected by name.
+	extra bool
+
+	messages      int
+	bodySize      int // in bytes; defaults to 400
+	sessionLength int // 0 without sessions
+	target        target
+
+	worker consumer
+	// baselines holds the alternatives, of which the table shows the fastest.
+	baselines []consumer
+
+	// The expected result, per message.
+	documents  int // new documents, including inbox records
+	increments int
+	outgoing   int
+}
+
+// A consumer is a worker or a hand-written loop.
+type consumer struct {
+	name        string
+	concurrency int
+	// prepare, if set, runs before the measurement.
+	prepare func(*trial)
+	start   func(*trial) (stop func())
+}
+
+func workloads() []workload {
+	queue := worker.Config{Concurrency: queueConcurrency}
+	claims := worker.Config{Concurrency: queueConcurrency, Claim: worker.ClaimConfig{Lease: time.Minute}}
+	grouped := worker.Config{Concurrency: queueConcurrency, GroupCommit: true}
+	sessions := worker.Config{Concurrency: sessionConcurrency, Sessions: true}
+	outbox := worker.Config{
+		Concurrency: queueConcurrency,
+		Outbox:      worker.OutboxConfig{Destinations: []string{destination}},
+	}
+
+	loop := func(h loopHandler) []consumer { return []consumer{queueLoop("loop", queueConcurrency, h)} }
+	oneAtATime := []consumer{sessionLoop("session loop", sessionConcurrency, 1)}
+
+	var etagLoops []consumer
+	for _, concurrency := range []int{1, 2, 4, 16, 64} {
+		etagLoops = append(etagLoops, queueLoop("best ETag loop", concurrency, loopReplace))
+	}
+
+	return []workload{
+		{
+			name: "create", messages: 3200, documents: 1,
+			worker: newWorker(queue, create), baselines: loop(loopCreate),
+		},
+		{
+			name: "create-wide", messages: 3200, documents: 1,
+			worker:    newWorker(queue, create),
+			baselines: []consumer{queueLoop("loop", 2*queueConcurrency, loopCreate)},
+		},
+		{
+			name: "create-1kb", extra: true, messages: 3200, bodySize: 1000, documents: 1,
+			worker: newWorker(queue, create), baselines: loop(loopCreate),
+		},
+		{
+			name: "claim", messages: 1920, documents: 2,
+			worker: newWorker(claims, create), baselines: loop(loopClaim),
+		},
+		{
+			name: "change-patch", messages: 1920, target: ownEntity, documents: 1, increments: 1,
+			worker: newWorker(queue, patch), baselines: loop(loopPatch),
+		},
+		{
+			name: "change-replace", messages: 1920, target: ownEntity, documents: 1, increments: 1,
+			worker: newWorker(queue, replace), baselines: loop(loopReplace),
+		},
+		{
+			name: "change-upsert", extra: true, messages: 1920, target: ownEntity, increments: 1,
+			worker: newWorker(queue, upsert), baselines: loop(loopUpsert),
+		},
+		{
+			name: "change-stale", extra: true, messages: 1920, target: ownEntity, documents: 1,
+			worker: newWorker(queue, stale), baselines: loop(loopStale),
+		},
+		{
+			name: "ignore", extra: true, messages: 3200,
+			worker: newWorker(queue, ignore), baselines: loop(loopIgnore),
+		},
+		{
+			name: "session-long", messages: 1600, sessionLength: 100, documents: 1,
+			worker: newWorker(sessions, create), baselines: oneAtATime,
+		},
+		{
+			name: "session-batched", extra: true, messages: 1600, sessionLength: 100, documents: 1,
+			worker:    newWorker(sessions, create),
+			baselines: []consumer{sessionLoop("batching loop", sessionConcurrency, 32)},
+		},
+		{
+			name: "session-single", messages: 320, sessionLength: 1, documents: 1,
+			worker: newWorker(sessions, create), baselines: oneAtATime,
+		},
+		{
+			name: "hot", messages: 320, target: hotEntity, documents: 1, increments: 1,
+			worker: newWorker(queue, replace), baselines: etagLoops,
+		},
+		{
+			name: "hot-group", messages: 640, target: hotEntity, documents: 1, increments: 1,
+			worker: newWorker(grouped, replace), baselines: etagLoops,
+		},
+		{
+			name: "outbox-1", messages: 1920, documents: 1, outgoing: 1,
+			worker: newWorker(outbox, createAndSend(1)), baselines: loop(loopCreateAndSend),
+		},
+		{
+			name: "outbox-3", messages: 1920, documents: 1, outgoing: 3,
+			worker: newWorker(outbox, createAndSend(3)), baselines: loop(loopCreateAndSend),
+		},
+		{
+			name: "relay", messages: 1920, documents: 1, outgoing: 1,
+			worker: newRelay(outbox, createAndSend(1)), baselines: []consumer{newWorker(outbox, createAndSend(1))},
+		},
+	}
+}
+
+func workloadNamed(t *testing.T, name string) workload {
+	t.Helper()
+
+	all := workloads()
+	i := slices.IndexFunc(all, func(w workload) bool { return w.name == name })
+	require.NotEqual(t, -1, i, "unknown workload %q", name)
+	return all[i]
+}
+
+func newWorker(c worker.Config, h worker.HandlerFunc) consumer {
+	start := func(r *trial) func() {
+		changes := r.workload.target != noEntity
+		if changes {
+			partition, err := admission.ParsePartitionSource("body:/pk")
+			require.NoError(r.t, err)
+			c.Admission.Partition = partition
+		}
+
+		counted := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			r.handlerRuns.Add(1)
+			return h(ctx, m)
+		}
+		return r.startWorker(c, changes || c.Claim.Lease > 0, counted)
+	}
+	return consumer{name: "worker intake", concurrency: c.Concurrency, start: start}
+}
+
+// newRelay returns a worker that finds the whole backlog committed but unsent, as after a
+// destination outage.
+func newRelay(c worker.Config, h worker.HandlerFunc) consumer {
+	intake := newWorker(c, h)
+
+	// These are the lowest values allowed. They affect when draining starts, not its rate.
+	c.Outbox.SweepEvery = time.Second
+	c.Outbox.SweepAfter = 10 * time.Second
+
+	relay := newWorker(c, h)
+	relay.prepare = func(r *trial) {
+		require.NoError(r.t, r.Broker.SetStatus(destination, servicebus.Disabled))
+		stop := intake.start(r)
+		r.awaitEmpty()
+		stop()
+
+		time.Sleep(c.Outbox.SweepAfter)
+		require.NoError(r.t, r.Broker.SetStatus(destination, servicebus.Active))
+	}
+	return relay
+}

@@ -46,8 +46,9 @@ func (l layout) expires(content []byte) bool {
 
 // fenceWrites returns an upsert of the fence of each changed document that is known to expire.
 func (l layout) fenceWrites(partition string, changes []worker.Change, reads []worker.Read) []planned {
-	// A single blind change depends on nothing, so it can be ordered after a commit that misses it.
-	if len(changes) == 1 && len(reads) == 0 {
+	// Without a default TTL, a blind change cannot tell whether the stored document expires. A
+	// single one can be ordered after a commit that misses it, so it is spared the extra write.
+	if len(changes) == 1 && len(reads) == 0 && l.defaultLifetime() == 0 {
 		return nil
 	}
 

@@ -79,7 +79,7 @@ func TestLayout_ChangesForeignDocumentsInPlace(t *testing.T) {
 		}
 
 		require.Equal(e.t, "Paid", e.document(id)["status"])
-		require.Equal(e.t, 4, e.account.Count(database, container), "three inbox records, and no second copy")
+		require.Equal(e.t, 5, e.account.Count(database, container), "three inbox records, a fence, and no second copy")
 	})
 }
 

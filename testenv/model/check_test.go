@@ -239,7 +239,9 @@ func (c *checker) checkExpiry(e history.Event) {
 
 	final := map[string]history.Write{}
 	for _, w := range e.Writes {
-		final[w.ID] = w
+		if decode(w).Type != "fence" { // short-lived by design
+			final[w.ID] = w
+		}
 	}
 
 	for id, w := range final {

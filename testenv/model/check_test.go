@@ -37,7 +37,8 @@ type trace struct {
 func check(s *scenario, o observation) []violation {
 	c := &checker{scenario: s, observation: o}
 	for range s.partitions {
-		c.states = append(c.states, []state{{documents: documents{}, inbox: map[string]content{}, claimed: map[string]content{}}})
+		empty := state{documents: documents{}, inbox: map[string]content{}, claimed: map[string]content{}}
+		c.states = append(c.states, []state{empty})
 	}
 	for _, m := range s.messages {
 		c.traces = append(c.traces, trace{message: m})
@@ -169,7 +170,7 @@ func (c *checker) replayCommit(e history.Event) {
 	}
 
 	t := &c.traces[author-1]
-	want := before.handle(c.routes[t.route], t.message)
+	want := c.expected(e, t.message, before, after)
 	if recorded || !want.repeatable {
 		if _, seen := before.inbox[t.key]; seen {
 			c.report("applied twice", "event %d commits %v", e.Seq, t.message)

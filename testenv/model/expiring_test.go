@@ -1,0 +1,84 @@
+package model_test
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/orderworker/orderworker/testenv/history"
+	"github.com/orderworker/orderworker/testenv/servicebus"
+)
+
+// expected returns the model's result for a commit. It allows for the documented gap in isolation:
+// another service may write an expiring, read-only document between its reread and the commit.
+func (c *checker) expected(e history.Event, m *message, before state, after documents) result {
+	r := c.routes[m.route]
+
+	views := []state{before}
+	var unfenced []string
+	for _, id := range r.reads {
+		for _, old := range c.overwrittenAfterReread(e, m, id) {
+			unfenced = append(unfenced, id)
+			for _, v := range views {
+				v.documents = maps.Clone(v.documents)
+				v.documents[id] = old
+				views = append(views, v)
+			}
+		}
+	}
+
+	for _, v := range views {
+		want := v.handle(r, m)
+		if !want.commits || want.sends != nil && !c.wasSent(*want.sends) {
+			continue
+		}
+
+		want.documents = maps.Clone(want.documents)
+		for _, id := range unfenced {
+			want.documents[id] = before.documents[id]
+		}
+		if maps.Equal(want.documents, after) {
+			return want
+		}
+	}
+
+	return before.handle(r, m)
+}
+
+// overwrittenAfterReread returns the versions of an expiring document that were read after m's
+// handler ran, and that only another service has replaced up to and including the commit.
+func (c *checker) overwrittenAfterReread(commit history.Event, m *message, id string) (versions []document) {
+	if !c.defaultTTL {
+		return nil
+	}
+
+	var current history.Write
+	var ran, reread bool
+	for _, e := range c.events[:commit.Seq] {
+		ran = ran || e.Op == opRun && e.Sequence == m.number
+		if e.Partition != commit.Partition {
+			continue
+		}
+
+		reread = reread || ran && e.Key == id && !e.Effect
+		for _, w := range e.Writes {
+			switch {
+			case w.ID != id:
+				continue
+			case e.Note != history.Seeded:
+				versions = nil
+			case reread && len(current.Body) > 0:
+				versions = append(versions, decode(current).document)
+			}
+			current = w
+			reread = false
+		}
+	}
+
+	return versions
+}
+
+func (c *checker) wasSent(d document) bool {
+	return slices.ContainsFunc(c.sent, func(m servicebus.Snapshot) bool {
+		return decode(history.Write{Body: m.Message.Data[0]}).document == d
+	})
+}

@@ -165,5 +165,5 @@ func (at endpoints) startWorker(t *testing.T) (stop func()) {
 		Database:  "orders",
 		Container: "orders",
 	}
-	return startWorker(t, worker.Config{Concurrency: queueConcurrency}, broker, store, create)
+	return startWorker(t, worker.Config{Concurrency: 64}, broker, store, create)
 }

@@ -30,9 +30,14 @@ type mode struct {
 	latency latency
 	// pairs is how often both consumers are measured. CPU-bound trials are short and noisy.
 	pairs int
+	// messages, if set, replaces the backlog size of each workload.
+	messages int
 }
 
-var modes = []mode{{"latency", regional, 1}, {"cpu", noLatency, 5}}
+var modes = []mode{
+	{name: "latency", latency: regional, pairs: 1},
+	{name: "cpu", latency: noLatency, pairs: 5, messages: 1600},
+}
 
 // selected reports whether the flags ask for the named measurement.
 func selected(t *testing.T, name string, extra bool) bool {
@@ -133,6 +138,7 @@ func (p pair) ratio() float64 { return p.worker.rate / p.baseline.rate }
 // compare returns the pair with the median ratio. The order within pairs alternates, so a drift in
 // the machine's speed favours neither side.
 func compare(t *testing.T, m mode, w workload, baseline consumer) pair {
+	w.messages = cmp.Or(m.messages, w.messages)
 	if w.worker.prepare != nil {
 		m.pairs = 1 // preparation takes far longer than the trial
 	}
@@ -159,7 +165,7 @@ func compare(t *testing.T, m mode, w workload, baseline consumer) pair {
 }
 
 // rowFormat has fixed widths, so rows line up although each is printed as soon as it is measured.
-const rowFormat = "| %-23s | %8s | %-19s | %10s | %5s | %12s | %11s | %12s | %12s |\n"
+const rowFormat = "| %-23s | %8s | %-19s | %10s | %5s | %12s | %12s | %12s | %12s |\n"
 
 func printHeader() {
 	fmt.Printf("\n"+rowFormat,
@@ -178,7 +184,7 @@ func (p pair) print(name string) {
 		fmt.Sprintf("%.0f", b.rate),
 		fmt.Sprintf("%.2f", p.ratio()),
 		fmt.Sprintf("%.1f / %.1f", w.handlerRuns, b.handlerRuns),
-		fmt.Sprintf("%.1f / %.1f", w.requests, b.requests),
+		fmt.Sprintf("%.2f / %.2f", w.requests, b.requests),
 		fmt.Sprintf("%.1f / %.1f", w.charge, b.charge),
 		fmt.Sprintf("%d / %d", w.cpu.Microseconds(), b.cpu.Microseconds()),
 	)

@@ -35,9 +35,9 @@ func TestThroughput_MeetsTargetRatios(t *testing.T) {
 		{"session-long", 1600, 3.5},
 		{"session-single", 160, 0.9},
 		{"hot-group", 320, 10},
-		{"outbox-1", 640, 1.4},
-		{"outbox-3", 640, 1.4},
-		{"relay", 640, 0.5},
+		{"outbox-1", 320, 1.4},
+		{"outbox-3", 320, 1.4},
+		{"relay", 320, 0.5},
 	} {
 		t.Run(tt.workload, func(t *testing.T) {
 			require.GreaterOrEqual(t, simulatePair(t, tt.workload, tt.messages).ratio(), tt.ratio)
@@ -49,9 +49,9 @@ func TestThroughput_CreateKeepsSlotsBusy(t *testing.T) {
 	simulation.Long(t)
 
 	// No consumer that holds a slot through receive, create and complete can exceed this rate.
-	loopLimit := queueConcurrency / (regional.broker + regional.store + regional.broker).Seconds()
+	loopLimit := defaultConcurrency / (regional.broker + regional.store + regional.broker).Seconds()
 
-	p := simulatePair(t, "create", 1280)
+	p := simulatePair(t, "create", 640)
 	require.Greater(t, p.worker.rate, loopLimit)
 	require.GreaterOrEqual(t, p.ratio(), 1.4)
 }

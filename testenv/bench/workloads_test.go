@@ -13,11 +13,8 @@ import (
 	"github.com/orderworker/orderworker/worker/admission"
 )
 
-const (
-	queueConcurrency = 64
-	// sessionConcurrency is the worker's default.
-	sessionConcurrency = 16
-)
+// defaultConcurrency is the default of [worker.Config.Concurrency].
+const defaultConcurrency = 16
 
 // A target is the stored state that a workload's messages change.
 type target int
@@ -34,7 +31,7 @@ type workload struct {
 	// extra workloads run only in the long form or when selected by name.
 	extra bool
 
-	messages      int
+	messages      int // backlog with latency
 	bodySize      int // in bytes; defaults to 400
 	sessionLength int // 0 without sessions
 	target        target
@@ -59,17 +56,17 @@ type consumer struct {
 }
 
 func workloads() []workload {
-	queue := worker.Config{Concurrency: queueConcurrency}
-	claims := worker.Config{Concurrency: queueConcurrency, Claim: worker.ClaimConfig{Lease: time.Minute}}
-	grouped := worker.Config{Concurrency: queueConcurrency, GroupCommit: true}
-	sessions := worker.Config{Concurrency: sessionConcurrency, Sessions: true}
+	queue := worker.Config{Concurrency: defaultConcurrency}
+	claims := worker.Config{Concurrency: defaultConcurrency, Claim: worker.ClaimConfig{Lease: time.Minute}}
+	grouped := worker.Config{Concurrency: defaultConcurrency, GroupCommit: true}
+	sessions := worker.Config{Concurrency: defaultConcurrency, Sessions: true}
 	outbox := worker.Config{
-		Concurrency: queueConcurrency,
+		Concurrency: defaultConcurrency,
 		Outbox:      worker.OutboxConfig{Destinations: []string{destination}},
 	}
 
-	loop := func(h loopHandler) []consumer { return []consumer{queueLoop("loop", queueConcurrency, h)} }
-	oneAtATime := []consumer{sessionLoop("session loop", sessionConcurrency, 1)}
+	loop := func(h loopHandler) []consumer { return []consumer{queueLoop("loop", defaultConcurrency, h)} }
+	oneAtATime := []consumer{sessionLoop("session loop", defaultConcurrency, 1)}
 
 	var etagLoops []consumer
 	for _, concurrency := range []int{1, 2, 4, 16, 64} {
@@ -78,40 +75,45 @@ func workloads() []workload {
 
 	return []workload{
 		{
-			name: "create", messages: 3200, documents: 1,
+			name: "create", messages: 640, documents: 1,
 			worker: newWorker(queue, create), baselines: loop(loopCreate),
 		},
 		{
-			name: "create-wide", messages: 3200, documents: 1,
+			name: "create-64", messages: 2560, documents: 1,
+			worker:    newWorker(worker.Config{Concurrency: 64}, create),
+			baselines: []consumer{queueLoop("loop", 64, loopCreate)},
+		},
+		{
+			name: "create-wide", messages: 640, documents: 1,
 			worker:    newWorker(queue, create),
-			baselines: []consumer{queueLoop("loop", 2*queueConcurrency, loopCreate)},
+			baselines: []consumer{queueLoop("loop", 2*defaultConcurrency, loopCreate)},
 		},
 		{
-			name: "create-1kb", extra: true, messages: 3200, bodySize: 1000, documents: 1,
+			name: "create-1kb", extra: true, messages: 640, bodySize: 1000, documents: 1,
 			worker: newWorker(queue, create), baselines: loop(loopCreate),
 		},
 		{
-			name: "claim", messages: 1920, documents: 2,
+			name: "claim", messages: 480, documents: 2,
 			worker: newWorker(claims, create), baselines: loop(loopClaim),
 		},
 		{
-			name: "change-patch", messages: 1920, target: ownEntity, documents: 1, increments: 1,
+			name: "change-patch", messages: 480, target: ownEntity, documents: 1, increments: 1,
 			worker: newWorker(queue, patch), baselines: loop(loopPatch),
 		},
 		{
-			name: "change-replace", messages: 1920, target: ownEntity, documents: 1, increments: 1,
+			name: "change-replace", messages: 480, target: ownEntity, documents: 1, increments: 1,
 			worker: newWorker(queue, replace), baselines: loop(loopReplace),
 		},
 		{
-			name: "change-upsert", extra: true, messages: 1920, target: ownEntity, increments: 1,
+			name: "change-upsert", extra: true, messages: 480, target: ownEntity, increments: 1,
 			worker: newWorker(queue, upsert), baselines: loop(loopUpsert),
 		},
 		{
-			name: "change-stale", extra: true, messages: 1920, target: ownEntity, documents: 1,
+			name: "change-stale", extra: true, messages: 480, target: ownEntity, documents: 1,
 			worker: newWorker(queue, stale), baselines: loop(loopStale),
 		},
 		{
-			name: "ignore", extra: true, messages: 3200,
+			name: "ignore", extra: true, messages: 640,
 			worker: newWorker(queue, ignore), baselines: loop(loopIgnore),
 		},
 		{
@@ -121,30 +123,30 @@ func workloads() []workload {
 		{
 			name: "session-batched", extra: true, messages: 1600, sessionLength: 100, documents: 1,
 			worker:    newWorker(sessions, create),
-			baselines: []consumer{sessionLoop("batching loop", sessionConcurrency, 32)},
+			baselines: []consumer{sessionLoop("batching loop", defaultConcurrency, 32)},
 		},
 		{
-			name: "session-single", messages: 320, sessionLength: 1, documents: 1,
+			name: "session-single", messages: 160, sessionLength: 1, documents: 1,
 			worker: newWorker(sessions, create), baselines: oneAtATime,
 		},
 		{
-			name: "hot", messages: 320, target: hotEntity, documents: 1, increments: 1,
+			name: "hot", messages: 240, target: hotEntity, documents: 1, increments: 1,
 			worker: newWorker(queue, replace), baselines: etagLoops,
 		},
 		{
-			name: "hot-group", messages: 640, target: hotEntity, documents: 1, increments: 1,
+			name: "hot-group", messages: 320, target: hotEntity, documents: 1, increments: 1,
 			worker: newWorker(grouped, replace), baselines: etagLoops,
 		},
 		{
-			name: "outbox-1", messages: 1920, documents: 1, outgoing: 1,
+			name: "outbox-1", messages: 480, documents: 1, outgoing: 1,
 			worker: newWorker(outbox, createAndSend(1)), baselines: loop(loopCreateAndSend),
 		},
 		{
-			name: "outbox-3", messages: 1920, documents: 1, outgoing: 3,
+			name: "outbox-3", messages: 480, documents: 1, outgoing: 3,
 			worker: newWorker(outbox, createAndSend(3)), baselines: loop(loopCreateAndSend),
 		},
 		{
-			name: "relay", messages: 1920, documents: 1, outgoing: 1,
+			name: "relay", messages: 480, documents: 1, outgoing: 1,
 			worker: newRelay(outbox, createAndSend(1)), baselines: []consumer{newWorker(outbox, createAndSend(1))},
 		},
 	}

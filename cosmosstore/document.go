@@ -3,8 +3,11 @@ package cosmosstore
 import (
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
@@ -111,16 +114,54 @@ func (d document) own() document {
 	return own
 }
 
+// exactBase is present among the exact numbers if all pointers start at the document. It is not a
+// valid pointer itself, so older releases skip it.
+const exactBase = "base"
+
 // exactTexts keys numbers by the pointers that [document.content] and [document.state] expect.
-// Pointers into a created document's content are relative to that content.
+// Pointers into a created document's content are relative to that content, unless one could then
+// refer to two values.
 func (d document) exactTexts(exact []fingerprint.Exact) map[string]string {
-	content := "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(stringOf(d[storable.MemberType])) + "/"
-	texts := map[string]string{}
-	for path, text := range exactTexts(exact) {
-		if rest, inside := strings.CutPrefix(path, content); inside && d.content() != nil {
-			path = "/" + rest
-		}
-		texts[path] = text
+	absolute := exactTexts(exact)
+	if d.content() == nil {
+		return absolute
 	}
-	return texts
+
+	prefix := "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(stringOf(d[storable.MemberType]))
+	tree := valueOf[any](d.encode())
+	relative := map[string]string{}
+	for path, text := range absolute {
+		if strings.HasPrefix(path, prefix+"/") {
+			path = path[len(prefix):]
+		}
+		relative[path] = text
+
+		if isNumberAt(tree, path) && isNumberAt(tree, prefix+path) {
+			absolute[exactBase] = "document"
+			return absolute
+		}
+	}
+
+	return relative
+}
+
+// isNumberAt reports whether a JSON pointer refers to a number in a decoded value.
+func isNumberAt(value any, pointer string) bool {
+	for token := range jsontext.Pointer(pointer).Tokens() {
+		switch parent := value.(type) {
+		case map[string]any:
+			value = parent[token]
+		case []any:
+			i, err := strconv.Atoi(token)
+			if err != nil || i < 0 || i >= len(parent) {
+				return false
+			}
+			value = parent[i]
+		default:
+			return false
+		}
+	}
+
+	_, ok := value.(float64)
+	return ok
 }

@@ -13,10 +13,14 @@ import (
 // content returns the handler's content with exact numbers, or nil.
 func (d document) content() []byte {
 	kind := stringOf(d[storable.MemberType])
-	if content := d[kind]; kind != "" && len(content) > 0 && content[0] == '{' {
-		return d.restored(content)
+	content := d[kind]
+	switch {
+	case kind == "" || len(content) == 0 || content[0] != '{':
+		return nil
+	case valueOf[document](d[storable.MemberExact])[exactBase] != nil:
+		return valueOf[document](d.restored(d.encode()))[kind]
 	}
-	return nil
+	return d.restored(content)
 }
 
 // restored restores the exact numbers that Cosmos DB rounded in part of a document. Values that

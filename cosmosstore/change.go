@@ -61,11 +61,14 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 		}
 	}
 
-	// A struct that was loaded from an absent document has zero values in its key fields.
-	if _, read := findRead(c.Reads, p.ID); read {
+	// A struct that was loaded from an absent document has zero values in its key and ttl fields.
+	if read, ok := findRead(c.Reads, p.ID); ok {
 		members.dropZero([]string{storable.MemberID})
 		for _, path := range l.paths {
 			members.dropZero(path)
+		}
+		if read.ETag == "" && l.defaultTTL != nil {
+			members.dropZero([]string{storable.MemberTTL})
 		}
 	}
 

@@ -78,6 +78,9 @@ func Load[T any](ctx context.Context, m Message, id string) (*Doc[T], error) {
 // first field of its struct: make that its identifier. If an element with undeclared members
 // disappears while an unrecognised one appears, or Value cannot be encoded, the message fails with
 // [reason.InvalidEffects] and nothing is stored.
+//
+// A member that is null or missing stays so while its field is zero. A struct tagged omitzero is
+// removed, with its undeclared members, when its fields become zero.
 func (d *Doc[T]) Save() Change {
 	content, err := d.encode()
 	change := Upsert(d.id, content) // the read makes it conditional

@@ -104,6 +104,14 @@ func mergeArrays(stored, before, after []json.RawMessage) ([]byte, error) {
 		}
 	}
 
+	// The remaining elements have no undeclared data, so a guess is harmless. If the first member was
+	// edited, it preserves the spelling, nulls and exact numbers of the others.
+	for i := range min(len(before), len(after)) {
+		if _, matched := origins[i]; !matched && !kept[i] && shareMember(before[i], after[i]) {
+			origins[i] = i
+		}
+	}
+
 	for i, origin := range origins {
 		element, err := Merge(stored[origin], before[origin], after[i])
 		if err != nil {
@@ -174,11 +182,26 @@ func firstMember(element []byte) string {
 	return string(element[:d.InputOffset()])
 }
 
+// shareMember reports whether two values are objects that agree on a member that is not empty.
+func shareMember(before, after []byte) bool {
+	b, _, a, _ := decode[object]('{', before, nil, after)
+	for name, value := range a {
+		if !isEmpty(value) && bytes.Equal(b[name], value) {
+			return true
+		}
+	}
+	return false
+}
+
+func isEmpty(value []byte) bool {
+	return slices.Contains([]string{"null", "false", "0", `""`, "[]", "{}"}, string(value))
+}
+
 // hasUndeclared reports whether stored has a member, at any depth, that encoded lacks. Empty values
 // do not count, because omitempty drops those of declared fields too.
 func hasUndeclared(stored, encoded []byte) bool {
 	if encoded == nil {
-		return !slices.Contains([]string{"null", "false", "0", `""`, "[]", "{}"}, string(stored))
+		return !isEmpty(stored)
 	}
 
 	if s, _, e, ok := decode[object]('{', stored, nil, encoded); ok {

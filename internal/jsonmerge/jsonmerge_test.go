@@ -78,8 +78,13 @@ func TestMerge_ChangesOnlyWhatWasEdited(t *testing.T) {
 		},
 		"fully declared element replaced": {
 			`{"lines":[{"SKU":"a","units":1}]}`,
-			func(o *order) { o.Lines[0] = line{"c", 1} },
-			`{"lines":[{"sku":"c","units":1}]}`,
+			func(o *order) { o.Lines[0] = line{"c", 2} },
+			`{"lines":[{"sku":"c","units":2}]}`,
+		},
+		"first member edited": {
+			`{"lines":[{"SKU":"a","Units":1,"note":null,"shipped":false}]}`,
+			func(o *order) { o.Lines[0].SKU = "c" },
+			`{"lines":[{"SKU":"c","Units":1,"note":null,"shipped":false}]}`,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

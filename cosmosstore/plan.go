@@ -90,7 +90,7 @@ func (l layout) compose(c worker.Commit, state string, now time.Time) (plan, err
 		c.Version = nil
 		c.Outcome = nil
 		c.WithoutRecord = c.WithoutRecord && state == stateStale
-	} else if len(c.Documents) == 0 && len(c.Changes) == 0 && len(c.Messages) == 0 && c.Claim == nil {
+	} else if len(c.Documents)+len(c.Changes)+len(c.Messages)+len(c.Outcome) == 0 && c.Claim == nil {
 		return plan{}, storable.HandlerFault("no document, no change and no message")
 	}
 

@@ -51,7 +51,7 @@ type Response struct {
 	Repeated bool
 	// Unsent is true if outgoing messages are committed but left to the relay.
 	Unsent bool
-	// Stale is true if [Effects.Version] was outdated, so only the key was recorded.
+	// Stale is true if [Effects.Version] was outdated, so only the key was recorded, without Outcome.
 	Stale bool
 	// Ignored is the handler's code if it returned [Ignore]. Nothing is stored then.
 	Ignored string
@@ -211,8 +211,10 @@ func responseOf(r Result) (Response, error) {
 			Unsent:   r.Unsent,
 			Stale:    existing.Stale,
 		}, nil
+	case r.Judgement == Stale:
+		return Response{Stale: true}, nil
 	case r.Committed():
-		return Response{Outcome: r.Commit.Outcome, Unsent: r.Unsent, Stale: r.Judgement == Stale}, nil
+		return Response{Outcome: r.Commit.Outcome, Unsent: r.Unsent}, nil
 	case r.Cause == CauseIgnored:
 		return Response{Ignored: r.Reason}, nil
 	case r.Judgement == Conflict:

@@ -163,3 +163,31 @@ func TestCommitter_RejectsInvalidRequests(t *testing.T) {
 	require.ErrorContains(t, err, "Caller")
 	require.Zero(t, store.Len())
 }
+
+func TestCommitter_RepeatGetsTheFirstResponse(t *testing.T) {
+	onBothStores(t, func(b *bank, s worker.Store) {
+		committer, err := worker.NewCommitter(b.config, s)
+		require.NoError(b, err)
+		b.commitTo(s, "1", booking(5))
+
+		stale := worker.Apply(setBalance("a", 3)).SetVersion("a", "/n", 3)
+		stale.Outcome = []byte(`"saved"`)
+		declined := []byte(`"declined"`)
+
+		for key, tt := range map[string]struct {
+			effects worker.Effects
+			want    worker.Response
+		}{
+			"only an outcome": {worker.Effects{Outcome: declined}, worker.Response{Outcome: declined}},
+			"stale version":   {stale, worker.Response{Stale: true}},
+		} {
+			request := worker.Request{Caller: "web", Key: key, Properties: map[string]any{"account": "p"}}
+			for range 2 {
+				got, err := committer.Commit(b.Context(), request, returning(tt.effects, nil))
+				require.NoError(b, err, key)
+				require.Equal(b, tt.want, got, key)
+				tt.want.Repeated = true
+			}
+		}
+	})
+}

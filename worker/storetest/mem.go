@@ -95,7 +95,8 @@ func (m *Mem) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, erro
 	defer m.mu.Unlock()
 
 	first := documentKey(c.PartitionKey(), c.DocumentID, c.DocumentID)
-	if stored, ok := m.liveLocked(first); ok && !completes(c, stored.record) {
+	recorded := !c.WithoutRecord || len(c.Documents) > 0
+	if stored, ok := m.liveLocked(first); ok && recorded && !completes(c, stored.record) {
 		record := m.recordLocked(stored)
 		return worker.Outcome{Existing: &record, Calls: 2, Charge: 3}, nil
 	}
@@ -112,7 +113,7 @@ func (m *Mem) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, erro
 	}
 
 	created := map[string]document{}
-	if !c.WithoutRecord || len(c.Documents) > 0 {
+	if recorded {
 		if len(c.Documents) > 0 && m.changedExistsLocked(entityKey{c.PartitionKey(), c.DocumentID}) {
 			return worker.Outcome{Existing: &worker.Record{DocumentID: c.DocumentID}, Calls: 2, Charge: 3}, nil
 		}
@@ -229,7 +230,7 @@ func checkLimits(c worker.Commit) error {
 	}
 
 	switch {
-	case n == 0 && len(c.Messages) == 0 && c.Claim == nil:
+	case n == 0 && len(c.Messages) == 0 && len(c.Outcome) == 0 && c.Claim == nil:
 		return storable.HandlerFault("no document, no change and no message")
 	case n > storable.MaxOperations || size > storable.MaxBytes:
 		return storable.TooMuch(len(c.Changes) > 0,

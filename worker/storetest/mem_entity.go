@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,10 +14,7 @@ import (
 type entityKey struct{ partition, id string }
 
 // An entity is a document as handlers read and change it. The zero value is an absent one.
-type entity struct {
-	worker.State
-	ttl time.Duration // restarted by each patch
-}
+type entity struct{ worker.State }
 
 // Put stores a document in a partition, as another program would, and returns its ETag.
 func (m *Mem) Put(partition, id string, content []byte) string {
@@ -31,14 +27,27 @@ func (m *Mem) Put(partition, id string, content []byte) string {
 	return e.ETag
 }
 
-// newEntityLocked returns a new version of a document. If ttl is zero, its ttl member applies.
+// newEntityLocked returns a new version of a document, which expires according to its ttl member.
 func (m *Mem) newEntityLocked(content []byte, ttl time.Duration) entity {
+	content = withTTL(content, ttl)
+
 	var members map[string]any
 	_ = json.Unmarshal(content, &members) // Put accepts any content
 	seconds, _ := members[storable.MemberTTL].(float64)
-	lifetime := cmp.Or(ttl, time.Duration(max(seconds, 0))*time.Second)
+	lifetime := time.Duration(max(seconds, 0)) * time.Second
 
-	return entity{worker.State{Content: bytes.Clone(content), ETag: m.etagLocked(), ExpiresAt: expiry(lifetime)}, ttl}
+	return entity{worker.State{Content: bytes.Clone(content), ETag: m.etagLocked(), ExpiresAt: expiry(lifetime)}}
+}
+
+// withTTL sets a document's ttl member, unless ttl is zero.
+func withTTL(content []byte, ttl time.Duration) []byte {
+	if ttl == 0 {
+		return content
+	}
+
+	set := worker.Set("/"+storable.MemberTTL, int64(ttl/time.Second))
+	content, _ = patched(content, []worker.PatchOperation{set}) // validated by Commit
+	return content
 }
 
 // entityLocked returns the current version of a document.
@@ -73,7 +82,7 @@ func (m *Mem) createdEntityLocked(key entityKey) entity {
 			storable.MemberType: d.Type,
 			d.Type:              json.RawMessage(d.Content),
 		})
-		return entity{worker.State{Content: content, ETag: d.etag, ExpiresAt: d.expires}, d.TTL}
+		return entity{worker.State{Content: withTTL(content, d.TTL), ETag: d.etag, ExpiresAt: d.expires}}
 	}
 
 	return entity{}
@@ -180,5 +189,5 @@ func (m *Mem) applyLocked(c worker.Change, old entity) (entity, error) {
 		return entity{}, storable.HandlerFault("a patch that cannot be applied to %q: %v", c.ID, err)
 	}
 
-	return m.newEntityLocked(content, cmp.Or(c.TTL, old.ttl)), nil
+	return m.newEntityLocked(content, c.TTL), nil
 }

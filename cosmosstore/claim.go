@@ -22,6 +22,7 @@ type claimMember struct {
 	LeaseSeconds int64        `json:"leaseSeconds"`
 	Released     bool         `json:"released,omitempty"`
 	DeadLettered bool         `json:"deadLettered,omitempty"`
+	OnceOnly     bool         `json:"onceOnly,omitempty"`
 	Steps        []stepMember `json:"steps,omitempty"`
 }
 
@@ -63,6 +64,7 @@ func (d document) claim(request map[string]json.RawMessage, now time.Time) *work
 		Lease:        time.Duration(m.LeaseSeconds) * time.Second,
 		Released:     m.Released,
 		DeadLettered: m.DeadLettered,
+		OnceOnly:     m.OnceOnly,
 		ETag:         d.etag(),
 		Since:        d.modifiedAt(),
 	}
@@ -105,7 +107,8 @@ func (k *committer) isStored(r *worker.Record) bool {
 	c := k.commit.Claim
 	fresh := c.Lease == 0 || !r.Claim.Over && time.Since(r.Claim.Since) < c.Lease/3
 	return fresh && r.Claim.Released == c.Released && r.Claim.Lease == c.Lease &&
-		r.Claim.DeadLettered == c.DeadLettered && slices.Equal(encodeSteps(r.Steps), encodeSteps(k.commit.Steps))
+		r.Claim.DeadLettered == c.DeadLettered && r.Claim.OnceOnly == c.OnceOnly &&
+		slices.Equal(encodeSteps(r.Steps), encodeSteps(k.commit.Steps))
 }
 
 // replaceClaim revises the plan to replace this version of the record, or to create it if etag is

@@ -82,6 +82,7 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 			LeaseSeconds: int64(c.Claim.Lease / time.Second),
 			Released:     c.Claim.Released,
 			DeadLettered: c.Claim.DeadLettered,
+			OnceOnly:     c.Claim.OnceOnly,
 			Steps:        encodeSteps(c.Steps),
 		}
 	}

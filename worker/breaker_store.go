@@ -71,6 +71,8 @@ func (w *Worker) probe(ctx context.Context) breaker.Report {
 		return breaker.Report{Response: breaker.Responded}
 	}
 
+	w.pipeline.grace.extend(w.config.Breaker.ProbeMax, w.config.Claim.Lease)
+
 	var r progress
 	r.failed(ctx, err)
 	if r.Cause != CauseMisconfigured {

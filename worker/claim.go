@@ -23,6 +23,10 @@ type ClaimConfig struct {
 	// Reconciler is used for messages whose handler is not a [Reconciler], for example because a
 	// plain function wraps it. See also [Wrap].
 	Reconciler Reconciler
+	// OnceOnly declares that the handler, with all its routes and middleware, has no external effect
+	// outside [Once]. A run that is interrupted before its first step is then repeated. Otherwise it
+	// cannot be told from a run that made an unrecorded call, and is in doubt.
+	OnceOnly bool
 }
 
 // A ClaimPolicy selects how to treat a message whose earlier attempt may have had an effect.
@@ -38,6 +42,8 @@ const (
 
 // A Reconciler determines whether an attempt in doubt had its external effect. If a [Handler]
 // implements it, it takes precedence over the [ClaimPolicy]. Reads and errors work as in Handle.
+//
+// If several [Once] steps are pending, it is asked about each, as Message.Claim.PendingStep.
 type Reconciler interface {
 	Reconcile(ctx context.Context, m Message) (Reconciliation, error)
 }
@@ -46,6 +52,8 @@ type Reconciler interface {
 type Reconciliation struct {
 	found   finding
 	effects Effects
+	step    string
+	result  any
 }
 
 type finding int
@@ -54,13 +62,20 @@ const (
 	foundUnknown finding = iota
 	foundDone
 	foundNotDone
+	foundStepDone
 )
 
 // Done reports that the external effect happened. e is committed without running the handler, and
-// may hold only an Outcome.
+// may hold only an Outcome. Any remaining [Once] steps are skipped; [StepDone] continues with them.
 func Done(e Effects) Reconciliation {
 	e.resolved = true
-	return Reconciliation{foundDone, e}
+	return Reconciliation{found: foundDone, effects: e}
+}
+
+// StepDone reports that the call of a [Once] step took effect. The handler resumes, and gets result
+// from that step. Unless name is Message.Claim.PendingStep, the finding counts as [Unknown].
+func StepDone(name string, result any) Reconciliation {
+	return Reconciliation{found: foundStepDone, step: name, result: result}
 }
 
 // NotDone reports that the external effect did not happen, so the handler runs again.
@@ -97,6 +112,8 @@ type ClaimRecord struct {
 	// DeadLettered is true if the message was dead-lettered with this claim in doubt. [TakeOver]
 	// then does not apply to its duplicates.
 	DeadLettered bool
+	// OnceOnly is true if the record's steps account for every external call, even if it has none.
+	OnceOnly bool
 	// ETag is the version of the record. A write replaces this version only; without one it creates
 	// the record.
 	ETag string

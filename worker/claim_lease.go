@@ -29,7 +29,7 @@ type lease struct {
 	history  claimHistory
 	started  map[string]bool // steps that this run has called and that may have taken effect
 	reached  map[string]bool // steps whose result this run has received
-	usesOnce bool            // this run has called Once, so its steps are its only external effects
+	usesOnce bool            // the run's steps are its only external effects
 	acted    bool            // this run may have had an external effect
 	stuck    <-chan struct{} // open while a store call that ignored its context is running
 	cost     cost
@@ -40,8 +40,8 @@ type claimHistory struct {
 	steps []Step
 	// inDoubt is true if an earlier attempt may have had an effect that is not recorded.
 	inDoubt bool
-	// supplied names the step whose result an operator has just provided.
-	supplied string
+	// supplied names the steps whose results an operator or a reconciler has just provided.
+	supplied []string
 }
 
 func (p *Pipeline) newLease(message Commit, claim ClaimRecord, history claimHistory) *lease {
@@ -54,6 +54,7 @@ func (p *Pipeline) newLease(message Commit, claim ClaimRecord, history claimHist
 		history:      history,
 		started:      map[string]bool{},
 		reached:      map[string]bool{},
+		usesOnce:     p.claims.OnceOnly,
 	}
 	l.history.steps = slices.Clone(history.steps)
 	l.lost, l.markLost = context.WithCancel(context.Background())
@@ -75,6 +76,7 @@ func (l *lease) exclusively(
 
 	l.mu.Lock()
 	c.Claim = new(l.claim)
+	c.Claim.OnceOnly = l.pipeline.claims.OnceOnly && !l.acted && !l.history.inDoubt
 	c.Steps = slices.Clone(l.history.steps)
 	l.mu.Unlock()
 
@@ -192,11 +194,17 @@ func (l *lease) markActed(declared bool) {
 	}
 }
 
-// clearDoubt records that earlier attempts had no effect beyond their completed steps.
-func (l *lease) clearDoubt() {
+func (l *lease) steps() []Step {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.history = claimHistory{steps: completedSteps(l.history.steps)}
+	return slices.Clone(l.history.steps)
+}
+
+// clearDoubt adopts the history that a reconciler has established.
+func (l *lease) clearDoubt(history claimHistory) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.history = history
 }
 
 // replayable reports whether the handler uses Once and no external call is in doubt.

@@ -34,7 +34,15 @@ func completedSteps(steps []Step) []Step { return slices.DeleteFunc(slices.Clone
 
 // InDoubt reports whether the record is a claim whose attempt may have had an unrecorded external
 // effect. A claim whose [Once] steps all have results is not in doubt: the handler can resume.
-func (r Record) InDoubt() bool { return r.Claim != nil && !r.Claim.Released && !replayable(r.Steps) }
+func (r Record) InDoubt() bool {
+	switch {
+	case r.Claim == nil, r.Claim.Released:
+		return false
+	case len(r.Steps) == 0:
+		return !r.Claim.OnceOnly
+	}
+	return !replayable(r.Steps)
+}
 
 // PendingStep returns the name of the first [Once] step without a result, or "".
 func (r Record) PendingStep() string {
@@ -46,7 +54,8 @@ func (r Record) PendingStep() string {
 
 // Once calls fn and records its result in the message's claim. Later runs for the same key get the
 // recorded result without calling fn, so the handler can run again after a conflict or a crash. A
-// handler that uses Once must make all its external effects through it. It requires [ClaimConfig].
+// handler that uses Once must make all its external effects through it. It requires [ClaimConfig];
+// see also [ClaimConfig.OnceOnly].
 //
 // The intent is recorded before fn is called. An error from fn means that nothing happened, unless
 // it is marked [InDoubt] or ctx has ended. An intent without a result goes to the [Reconciler] or
@@ -113,16 +122,24 @@ func (u *run) step(ctx context.Context, name string, fn func() (any, error)) ([]
 		return nil, err
 	}
 
-	result, err = json.Marshal(value)
+	result, err = encodeResult(name, value)
+	if err != nil {
+		return nil, err
+	}
+
+	l.setResult(name, result)
+	_, _ = l.save(ctx) // on failure, the next renewal or the release records it
+	return result, nil
+}
+
+func encodeResult(name string, value any) ([]byte, error) {
+	result, err := json.Marshal(value)
 	if err == nil && len(result) > MaxOutcome {
 		err = fmt.Errorf("it has %d bytes, and the limit is %d", len(result), MaxOutcome)
 	}
 	if err != nil { // a retry would repeat the call and fail again
 		return nil, &unresolvedError{fmt.Sprintf("Step %q succeeded, but its result cannot be recorded: %v.", name, err)}
 	}
-
-	l.setResult(name, result)
-	_, _ = l.save(ctx) // on failure, the next renewal or the release records it
 	return result, nil
 }
 
@@ -200,11 +217,11 @@ func (l *lease) setResult(name string, result []byte) {
 	}
 }
 
-// discardSupplied reopens a step if an operator supplied its result, so that a mistyped result can
-// be corrected.
+// discardSupplied reopens a step whose result was just supplied, so that a mistyped result can be
+// corrected.
 func (l *lease) discardSupplied(name string) {
 	l.mu.Lock()
-	supplied := l.history.supplied == name
+	supplied := slices.Contains(l.history.supplied, name)
 	l.started[name] = true
 	l.mu.Unlock()
 

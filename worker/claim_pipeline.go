@@ -20,9 +20,6 @@ const PropertyResubmitCount = "orderworker-resubmit-count"
 // releaseTime bounds the release of a claim at the end of a delivery.
 const releaseTime = 2 * time.Second
 
-// errNotDone reports that a reconciler returned [NotDone].
-var errNotDone = errors.New("worker: the earlier attempt had no effect")
-
 // An unresolvedError ends a run whose claim only an operator can resolve.
 type unresolvedError struct{ detail string }
 
@@ -104,6 +101,12 @@ func (p *Pipeline) reconcile(ctx context.Context, r *progress, expired Record) c
 		return claimHistory{steps: expired.Steps}
 	}
 
+	if expired.Claim.Lease > 0 && p.grace.active() {
+		r.Judgement = InProgress
+		r.decide(CauseInProgress, "", "The claim expired during a store outage, and its holder may still renew it.")
+		return claimHistory{}
+	}
+
 	reconciler := p.reconciler(r.Message)
 	if reconciler == nil {
 		switch {
@@ -119,42 +122,30 @@ func (p *Pipeline) reconcile(ctx context.Context, r *progress, expired Record) c
 	}
 
 	p.execute(ctx, r, HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
-		return consult(ctx, reconciler, m)
+		return consult(ctx, reconciler, m, expired.Steps)
 	}))
 
+	resume, resumes := errors.AsType[*resumeError](r.Err)
 	switch {
-	case errors.Is(r.Err, errNotDone):
+	case resumes:
 		r.reset()
+		return resume.history
 	case r.stage == stagePrepared:
 		r.Commit.Claim = expired.Claim
 	case r.Cause == CauseClaimExpired:
 		r.Judgement = ClaimExpired
 		r.Outcome = Outcome{Existing: &expired}
-		r.Detail = detail
+		if errors.Is(r.Err, errUnknown) {
+			r.Detail = detail
+		}
 	}
-	return claimHistory{steps: completedSteps(expired.Steps)}
+	return claimHistory{}
 }
 
 // retriedByOperator reports whether the message is a reprocessed or resubmitted dead letter.
 func (r *progress) retriedByOperator() bool {
 	_, resubmitted := r.Message.ApplicationProperties[PropertyResubmitCount]
 	return r.deadLettered || resubmitted
-}
-
-// consult calls a reconciler and expresses its finding as a handler's result, or as errNotDone.
-func consult(ctx context.Context, reconciler Reconciler, m Message) (Effects, error) {
-	found, err := reconciler.Reconcile(ctx, m)
-	switch {
-	case err != nil:
-		return Effects{}, err
-	case found.found == foundNotDone:
-		return Effects{}, errNotDone
-	case found.found == foundUnknown:
-		return Effects{}, &unresolvedError{"The reconciler cannot determine the outcome of an earlier attempt."}
-	case found.effects.ignored != "": // the claim still has to be completed
-		return Effects{resolved: true}, nil
-	}
-	return found.effects, nil
 }
 
 // reconciler returns the reconciler for a message, or nil.
@@ -256,19 +247,24 @@ func (p *Pipeline) release(ctx context.Context, r *progress) {
 }
 
 // finalRelease gives up the delivery's turn and claim, even during shutdown. It does not change the
-// result.
-func (p *Pipeline) finalRelease(ctx context.Context, r *progress) {
+// result. If a store outage prevents the release, it returns the lease, which otherwise runs out.
+func (p *Pipeline) finalRelease(ctx context.Context, r *progress) (unreleased *lease) {
 	p.endTurn(r)
 	if r.lease == nil {
-		return
+		return nil
 	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
 	defer cancel()
 
-	_ = r.lease.end(ctx, r.ending()) // on failure the lease runs out
+	err := r.lease.end(ctx, r.ending())
+	if err != nil && isOutage(err) {
+		unreleased = r.lease
+	}
+
 	r.dropLease()
 	r.stage = stageReady
+	return unreleased
 }
 
 // dropLease forgets the claim without writing it.

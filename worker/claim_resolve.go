@@ -33,7 +33,7 @@ func (p *Pipeline) Resolve(ctx context.Context, m *azservicebus.ReceivedMessage,
 	switch {
 	case !done:
 		p.rewriteClaim(ctx, r, *expired.Claim, completedSteps(expired.Steps))
-	case expired.PendingStep() != "" || !expired.InDoubt():
+	case expired.PendingStep() != "" || replayable(expired.Steps):
 		p.resumeSteps(ctx, r, expired, outcome)
 	default:
 		r.run = &run{}
@@ -48,12 +48,13 @@ func (p *Pipeline) Resolve(ctx context.Context, m *azservicebus.ReceivedMessage,
 
 // resumeSteps records the result of the pending step, and runs the handler if no other is pending.
 func (p *Pipeline) resumeSteps(ctx context.Context, r *progress, expired Record, result []byte) {
-	history := claimHistory{steps: slices.Clone(expired.Steps), supplied: expired.PendingStep()}
+	pending := expired.PendingStep()
+	history := claimHistory{steps: slices.Clone(expired.Steps), supplied: []string{pending}}
 	if i := slices.IndexFunc(history.steps, Step.pending); i >= 0 {
 		if len(result) > MaxOutcome || !json.Valid(result) {
 			r.decide(CauseInvalidEffects, reason.InvalidEffects, fmt.Sprintf(
 				"Give the result of step %q as the outcome: one JSON value of at most %d bytes, or null.",
-				history.supplied, MaxOutcome))
+				pending, MaxOutcome))
 			return
 		}
 		history.steps[i].Result = result
@@ -69,7 +70,7 @@ func (p *Pipeline) resumeSteps(ctx context.Context, r *progress, expired Record,
 	p.rewriteClaim(ctx, r, *expired.Claim, history.steps)
 	if !r.decided() {
 		r.decide(CauseClaimExpired, reason.ClaimExpired, fmt.Sprintf(
-			"The result of step %q is recorded. Resolve the remaining steps with claims enabled.", history.supplied))
+			"The result of step %q is recorded. Resolve the remaining steps with claims enabled.", pending))
 	}
 }
 

@@ -38,6 +38,7 @@ type Pipeline struct {
 	program          string
 	version          string
 	claims           ClaimConfig
+	grace            *leaseGrace
 	outbox           Outbox // nil if the store has no outbox
 	messages         OutboxConfig
 	dispatcher       *dispatcher
@@ -84,6 +85,7 @@ func NewPipeline(c Config, s Store, h Handler) (*Pipeline, error) {
 		program:          c.Program,
 		version:          c.Version,
 		claims:           c.Claim,
+		grace:            &leaseGrace{},
 		messages:         c.Outbox,
 		dispatcher:       newDispatcher(c.Outbox, c.StoreTimeout),
 	}

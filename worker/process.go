@@ -98,7 +98,8 @@ func (w *Worker) processLocked(ctx context.Context, d *delivery) (*progress, act
 
 	r, a := w.retryLoop(ctx, d)
 	r.deadLettered = a == deadLetter
-	w.pipeline.finalRelease(ctx, r)
+	unreleased := w.pipeline.finalRelease(ctx, r)
+	w.releaseLater(ctx, unreleased)
 	w.surrenderSlot(d, r)
 	w.queueForSettlement(d)
 

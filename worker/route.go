@@ -126,12 +126,13 @@ func dispatch(ctx context.Context, h Handler, m Message) (Effects, error) {
 	}
 
 	if _, reconciler := inspect(h, m); reconciler != nil {
-		effects, err := consult(ctx, reconciler, m)
-		if !errors.Is(err, errNotDone) {
+		effects, err := consult(ctx, reconciler, m, u.lease.steps())
+		resume, resumes := errors.AsType[*resumeError](err)
+		if !resumes {
 			return effects, err
 		}
 
-		u.lease.clearDoubt()
+		u.lease.clearDoubt(resume.history)
 		m.Claim.Previous = false
 	}
 	return h.Handle(ctx, m)

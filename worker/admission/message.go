@@ -73,6 +73,9 @@ type Claim struct {
 	Attempt int
 	// Previous is true if an earlier attempt may have had an external effect.
 	Previous bool
+	// PendingStep is the Once step that a reconciler is asked about. It is empty in a handler, and
+	// if the doubt does not concern a step.
+	PendingStep string
 }
 
 // A State is a stored document.

@@ -2,13 +2,20 @@ package app
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"io"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/worker"
 )
 
 func newHealthcheck(sys system) *cobra.Command {
@@ -56,8 +63,37 @@ func probe(url string) error {
 			url)
 	}
 	defer reply.Body.Close()
+
 	if reply.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s returned %s", url, reply.Status)
+		return fmt.Errorf("%s returned %s%s", url, reply.Status, problemLines(reply.Body))
 	}
 	return nil
+}
+
+// problemLines formats the problems in a /readyz response, or returns "" for any other body. The
+// image has no other HTTP client with which an operator could read them.
+func problemLines(body io.Reader) string {
+	type source struct {
+		Problems []worker.Problem `json:"problems"`
+	}
+	var health struct {
+		source
+		Sources map[string]source `json:"sources"`
+	}
+	if err := json.NewDecoder(io.LimitReader(body, 1<<20)).Decode(&health); err != nil {
+		return ""
+	}
+
+	var lines strings.Builder
+	add := func(prefix string, s source) {
+		for _, p := range s.Problems {
+			lines.WriteString("\n  - " + deadletter.Visible(prefix+p.Part+": "+p.Detail))
+		}
+	}
+
+	add("", health.source)
+	for _, name := range slices.Sorted(maps.Keys(health.Sources)) {
+		add(name+": ", health.Sources[name])
+	}
+	return lines.String()
 }

@@ -129,6 +129,27 @@ func TestHealthcheck_ProbesConfiguredAddress(t *testing.T) {
 	}
 }
 
+func TestHealthcheck_PrintsReadinessProblems(t *testing.T) {
+	t.Parallel()
+	const unready = `{"ready":false,"problems":[{"part":"broker","detail":"no such queue"}]}`
+
+	for _, tt := range []struct{ body, want string }{
+		{unready, "\n  - broker: no such queue\n"},
+		{`{"sources":{"a":{"ready":true},"b":` + unready + `}}`, "\n  - b: broker: no such queue\n"},
+		{"<html>", "\n"},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, tt.body, http.StatusServiceUnavailable)
+		}))
+		t.Cleanup(server.Close)
+
+		environ := []string{"WORKER_HEALTH_ADDRESS=" + server.Listener.Addr().String()}
+		code, _, stderr := execute(t, environ, "", "healthcheck", "--path", "/readyz")
+		require.Equal(t, exitFailure, code)
+		require.Equal(t, "orderworker: "+server.URL+"/readyz returned 503 Service Unavailable"+tt.want, stderr)
+	}
+}
+
 func TestHelp_ListsFlagsBeforeSettings(t *testing.T) {
 	t.Parallel()
 	_, stdout, _ := execute(t, nil, "", "deadletter", "list", "--help")

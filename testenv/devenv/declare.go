@@ -126,6 +126,11 @@ func (o serveOptions) declaredContainers() ([]container, error) {
 	return containers, nil
 }
 
+// indexingPolicy indexes only unsent outboxes. Without that path, check would give a program with
+// destinations a warning that no devenv flag can fix.
+const indexingPolicy = `{"indexingMode":"consistent","automatic":true,` +
+	`"includedPaths":[{"path":"/outbox/unsent/?"}],"excludedPaths":[{"path":"/*"}]}`
+
 // parseContainer parses DATABASE/NAME[:PATH,...][:ttl=TTL][:unique=PATH,...]...
 func parseContainer(declaration string) (c container, err error) {
 	parts := strings.Split(declaration, ":")
@@ -137,7 +142,7 @@ func parseContainer(declaration string) (c container, err error) {
 	// The defaults match the templates.
 	c.PartitionKey = []string{"/pk"}
 	c.DefaultTTL = -1
-	c.IndexNothing = true
+	c.Members = map[string]string{"indexingPolicy": indexingPolicy}
 
 	for i, part := range parts[1:] {
 		switch name, value, _ := strings.Cut(part, "="); {

@@ -124,6 +124,12 @@ func TestParseContainer_DefaultTTL(t *testing.T) {
 	}
 }
 
+func TestParseContainer_IndexesUnsentOutboxes(t *testing.T) {
+	c, err := parseContainer("a/b")
+	require.NoError(t, err)
+	require.Contains(t, c.Members["indexingPolicy"], `"includedPaths":[{"path":"/outbox/unsent/?"}]`)
+}
+
 func TestFind_KeepsWorkerIfShopIsMissing(t *testing.T) {
 	p := programs{orders: os.Args[0]}
 	require.ErrorIs(t, p.find(), errNotInstalled)

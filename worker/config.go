@@ -269,7 +269,7 @@ func (c Config) validate() error {
 		"session idle is %v: it must be positive and at most half the lock duration of %v",
 		c.SessionIdle, c.LockDuration)
 	check(c.Sessions || !c.StopSessions, "StopSessions",
-		"stop sessions requires sessions to be enabled")
+		"stopping a session at a dead letter requires sessions: set Sessions (SERVICEBUS_SESSIONS=true)")
 	check(c.MaxDeliveryCount >= 1, "MaxDeliveryCount",
 		"maximum delivery count is %d: it must be at least 1 and match the queue's setting",
 		c.MaxDeliveryCount)

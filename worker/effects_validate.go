@@ -27,7 +27,8 @@ func checkEffects(e Effects) error {
 		return nil
 	case empty && !e.resolved:
 		return errors.New(
-			"no effect and no error. Return at least one document, change or message, Ignore the message, or Reject it")
+			"no effect and no error. Return at least one document, change or message, Ignore the message, " +
+				"or Reject it with a non-nil error")
 	case e.withoutRecord && len(e.Messages) > 0:
 		return errors.New("messages WithoutRecord. A redelivery would send them again: remove WithoutRecord")
 	case e.withoutRecord && len(e.Documents) > 0:

@@ -37,7 +37,7 @@ func (r *progress) handlerFailed(ctx context.Context, err error) {
 		return
 	}
 	if e, ok := errors.AsType[*supervise.PanicError](err); ok {
-		r.decide(CauseHandlerPanic, reason.HandlerPanic, "The handler panicked: "+e.Error())
+		r.decide(CauseHandlerPanic, reason.HandlerPanic, fmt.Sprintf("The handler panicked: %v", e.Value))
 		return
 	}
 

@@ -68,7 +68,7 @@ func ExplainSending(err error) string { return withResponse(Of(err).SendingAdvic
 
 func withResponse(advice string, err error) string {
 	if text := Text(err); text != "" {
-		return advice + ": " + text
+		return advice + ". Error: " + text
 	}
 	return advice
 }

@@ -115,7 +115,7 @@ func (r *Reviewer) PreviewEdit(ctx context.Context, original Item, edited *DeadL
 	switch v := p.Edited.Verdict; {
 	case p.Refused != "":
 	case len(p.Changes) == 0:
-		p.Refused = "The message is unchanged."
+		p.Refused = "The message is unchanged. Edit its body, MessageId, subject or a property."
 	case v.Kind == Conflict:
 		p.Refused = "Different content is already stored under this key, and an edit never overwrites it. " +
 			"To store this message in addition, give it a new key."

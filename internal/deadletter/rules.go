@@ -199,7 +199,7 @@ var rules = [...]rule{
 		editable: true,
 		meaning:  "The worker cannot read this message{reason}. {detail}",
 		futile: "{doing} cannot help while the worker cannot read this message. " +
-			"Edit the message, or correct the setting if one is named above.",
+			"Edit the message, or correct the setting that its description names, if any.",
 	},
 	{
 		kind:    Undecided,

@@ -143,7 +143,7 @@ func IDProblem(id string) string {
 		return "ends with a space"
 	case !utf8.ValidString(id), strings.ContainsAny(id, `/\?#%"`),
 		strings.ContainsFunc(id, func(r rune) bool { return !unicode.IsPrint(r) }):
-		return "contains a character that must be escaped"
+		return `contains an unprintable character or one of / \ ? # % "`
 	}
 
 	return ""

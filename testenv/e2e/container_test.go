@@ -155,7 +155,7 @@ func startContainer(t *testing.T, program string, environ []string) *container {
 		}
 	}()
 
-	c.address, _ = c.waitFor("health is served")["address"].(string)
+	c.address, _ = c.waitFor("serving health endpoints")["address"].(string)
 	return c
 }
 

@@ -161,20 +161,20 @@ func (a *Admitter) notObject(content []byte) *reason.Refusal {
 	case twice && a.parameters.Unwrap:
 		return reason.Refuse(
 			reason.BodyNotObject,
-			"The body is JSON, but a string that holds a JSON object within another such string: "+
-				"it was encoded three times, and one string is unwrapped. The sender must send one object.",
+			"The body is a JSON object that was encoded three times, and WORKER_UNWRAP_STRINGS removes only one "+
+				"level. The sender must send the object itself.",
 		)
 	case twice:
 		return reason.Refuse(
 			reason.BodyNotObject,
-			"The body is JSON, but a string that holds a JSON object: it was encoded twice. "+
+			"The body is a JSON string that contains an object: it was encoded twice. "+
 				"Set WORKER_UNWRAP_STRINGS=true (in Go, UnwrapJSONString) and reprocess the message, "+
-				"or let the sender send the object itself.",
+				"or have the sender send the object itself.",
 		)
 	}
 
 	return reason.Refuse(reason.BodyNotObject,
-		"The body is JSON, but %s and not an object. The sender must send one object. "+
+		"The JSON body is %s, not an object. The sender must send one object. "+
 			"To accept any JSON value, set WORKER_CONTENT=json.",
 		jsonKind(content))
 }

@@ -133,12 +133,13 @@ func (c Config) Validate() error {
 		c.Envelope)
 	fault(c.Envelope == MassTransit && c.CloudEventData, "Envelope", "cannot be combined with CloudEventData")
 	if c.Content == Bytes {
-		fault(c.Envelope == MassTransit, "Envelope", "needs Content %q or %q", Object, JSON)
-		fault(c.Form != fingerprint.FormBytes, "Form", "%q needs Content %q or %q", c.Form, Object, JSON)
-		fault(c.KeySource.form == formBody, "KeySource", "%s needs Content %q or %q", c.KeySource, Object, JSON)
-		fault(c.Partition.needsJSON(), "Partition", "%s needs Content %q or %q", c.Partition, Object, JSON)
-		fault(c.CloudEventData, "CloudEventData", "needs Content %q or %q", Object, JSON)
-		fault(c.UnwrapJSONString, "UnwrapJSONString", "needs Content %q or %q", Object, JSON)
+		const needsJSON = "needs a JSON body: set Content (WORKER_CONTENT) to object or json"
+		fault(c.Envelope == MassTransit, "Envelope", needsJSON)
+		fault(c.Form != fingerprint.FormBytes, "Form", "%q "+needsJSON, c.Form)
+		fault(c.KeySource.form == formBody, "KeySource", "%s "+needsJSON, c.KeySource)
+		fault(c.Partition.needsJSON(), "Partition", "%s "+needsJSON, c.Partition)
+		fault(c.CloudEventData, "CloudEventData", needsJSON)
+		fault(c.UnwrapJSONString, "UnwrapJSONString", needsJSON)
 	}
 
 	if _, err := c.parameters(); err != nil {

@@ -79,7 +79,7 @@ func (s source) find(m *azservicebus.ReceivedMessage, msg Message) (k identity.K
 func noKey(code, place, problem string) *reason.Refusal {
 	return reason.Refuse(
 		code,
-		"The key of the message is its %s, and %s. The sender must set it: duplicates cannot be "+
+		"Cannot use the %s as the key: %s. The sender must set it: duplicates cannot be "+
 			"detected without a key.",
 		place,
 		problem,

@@ -111,7 +111,7 @@ func (s PartitionSource) missing(i int, problem string) *reason.Refusal {
 	}
 
 	return reason.Refuse(reason.MissingPartition,
-		"The partition of the message is its %s, and %s. The sender must set it: it determines where the "+
+		"Cannot use the %s as the partition: %s. The sender must set it, because it determines where the "+
 			"inbox record is stored.", s.levels[i].describe(), problem)
 }
 

@@ -269,17 +269,17 @@ func (c config) peek(ctx context.Context, n int) (messages []*azservicebus.Recei
 // noteBandwidth reports the bandwidth needed to receive a batch within a quarter of the lock
 // duration. The broker locks the whole batch before sending its first message.
 func (r *checkReport) noteBandwidth(messages []*azservicebus.ReceivedMessage) {
-	w, size, what := r.config.worker, 256<<10, "the Standard tier limit"
+	w, size, basis := r.config.worker, 256<<10, "the Standard tier limit"
 	for i, m := range messages {
 		if i == 0 || len(m.Body) > size {
-			size, what = len(m.Body), "the largest peeked message"
+			size, basis = len(m.Body), "the largest peeked message"
 		}
 	}
 	rate := float64(w.Concurrency*size) / (w.LockDuration / 4).Seconds()
 	r.addNote(
-		"WORKER_CONCURRENCY %d x %d bytes (%s) within a quarter of the %s lock needs %.0f KB/s. With "+
-			"less bandwidth the worker receives smaller batches.",
-		w.Concurrency, size, what, w.LockDuration, max(1, rate/1000))
+		"Full receive batches need %.0f KB/s of bandwidth: WORKER_CONCURRENCY %d x %d bytes (%s) in a quarter "+
+			"of the %s lock. With less, the worker reduces the batch size automatically.",
+		max(1, rate/1000), w.Concurrency, size, basis, w.LockDuration)
 }
 
 // checkQueue reports the result of peeking.

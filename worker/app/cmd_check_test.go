@@ -80,7 +80,8 @@ func TestCheck_ReportsBandwidth(t *testing.T) {
 	settings["WORKER_LOCK_DURATION"], settings["WORKER_CONCURRENCY"] = "40s", "20"
 	_, r, _ := runCheck(t, settings)
 	require.Contains(t, r.Notes[0], "WORKER_CONCURRENCY 20 x 262144 bytes")
-	require.Contains(t, r.Notes[0], "a quarter of the 40s lock needs 524 KB/s")
+	require.Contains(t, r.Notes[0], "a quarter of the 40s lock")
+	require.Contains(t, r.Notes[0], "need 524 KB/s")
 
 	for _, size := range []int{10, 100_000, 50} {
 		_, err := env.Broker.Send("orders", servicebus.Message{

@@ -192,7 +192,7 @@ func (c config) notStored(id string, l deadletter.Lookup, trace deadletter.Trace
 		where += ". WORKER_PARTITION is " + source + ": pass its value with --partition-value"
 	}
 
-	return fmt.Errorf("nothing is stored for this key: there is no document %s in %s. The key is %s; "+
+	return fmt.Errorf("nothing is stored for this key: there is no document %s in %s. WORKER_KEY is %s; "+
 		"to search the dead letters for another value:  %s",
 		id, where, c.worker.Admission.KeySource, c.suggest("deadletter list --text=%s", deadletter.ShellWord(l.Value)))
 }

@@ -143,7 +143,7 @@ Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid s
 			}
 
 			n, err := source.retryNow(c.Context(), sequences)
-			fmt.Fprintf(sys.Stdout, "%d message(s) made due.\n", n)
+			fmt.Fprintf(sys.Stdout, "%d message(s) now due for a retry.\n", n)
 			if err == nil && n < len(sequences) {
 				return errors.New("some of the messages are not waiting on this replica")
 			}

@@ -97,7 +97,7 @@ func sendAll(ctx context.Context, cfg config, messages []*azservicebus.AMQPAnnot
 	for i, m := range messages {
 		meter.show(fmt.Sprintf("%d of %d sent", i, len(messages)))
 		if ctx.Err() != nil {
-			return fmt.Errorf("interrupted: message %d was not sent, nor any after it; %d before it were", i+1, i)
+			return fmt.Errorf("interrupted at message %d, after sending %d", i+1, i)
 		}
 
 		// Finish a send in flight, so the reported count is exact.
@@ -117,7 +117,7 @@ func sendAll(ctx context.Context, cfg config, messages []*azservicebus.AMQPAnnot
 		}
 
 		if err != nil {
-			return fmt.Errorf("message %d was not sent, nor any after it; %d before it were: %w", i+1, i, err)
+			return fmt.Errorf("stopped at message %d, after sending %d: %w", i+1, i, err)
 		}
 	}
 

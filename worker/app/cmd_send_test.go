@@ -60,7 +60,7 @@ func TestSend_ExplainsUnreachableBroker(t *testing.T) {
 
 	code, _, stderr := execute(t, environ, `{"message_id":"1","body":{}}`, "send")
 	require.Equal(t, exitFailure, code)
-	require.Contains(t, stderr, "message 1 was not sent")
+	require.Contains(t, stderr, "stopped at message 1, after sending 0")
 	require.Contains(t, stderr, "cannot be reached")
 }
 
@@ -100,7 +100,7 @@ func TestSend_InterruptReportsProgress(t *testing.T) {
 	})
 
 	require.Equal(t, exitFailure, code)
-	require.Contains(t, stderr.String(), "interrupted: message 1 was not sent, nor any after it; 0 before it were")
+	require.Contains(t, stderr.String(), "interrupted at message 1, after sending 0")
 	counts, err := env.Broker.Counts("orders")
 	require.NoError(t, err)
 	require.Zero(t, counts.Active)
@@ -122,7 +122,7 @@ func TestSend_InterruptFinishesSendInFlight(t *testing.T) {
 	})
 
 	require.Equal(t, exitFailure, code)
-	require.Contains(t, stderr.String(), "interrupted: message 2 was not sent, nor any after it; 1 before it were")
+	require.Contains(t, stderr.String(), "interrupted at message 2, after sending 1")
 	counts, err := env.Broker.Counts("orders")
 	require.NoError(t, err)
 	require.Equal(t, 1, counts.Active)

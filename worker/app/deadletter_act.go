@@ -105,6 +105,8 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 				return err
 			case (choice.Program != "") != iKnow:
 				return usageErrorf("--program and --i-know must be used together")
+			case a == deadletter.Resolve && found == "":
+				return usageErrorf("--as is missing. Use done if the external call succeeded, or not-done")
 			}
 
 			if a == deadletter.Resolve {

@@ -100,7 +100,7 @@ func TestDeadletterImport_WaitsForStore(t *testing.T) {
 	code, stdout, stderr := d.runWith(`{"message_id":"i1","body":{"amount":2}}`+"\n", "import", "-", "--execute",
 		"--reason", "ticket 9")
 	require.Equal(t, exitOK, code, stderr)
-	require.Equal(t, "0  i1  reprocess: applied (it was never-applied)\n", stdout)
+	require.Equal(t, "0  i1  reprocess: applied (verdict was never-applied)\n", stdout)
 }
 
 // Not parallel: the signal would reach every test that listens for one.

@@ -141,7 +141,7 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 		{"failed deliveries", fmt.Sprint(m.Deliveries)},
 		{"size", fmt.Sprintf("%d bytes", m.Bytes)},
 		{"stored hash", m.StoredHash},
-		{"arrived hash", m.ArrivedHash},
+		{"message hash", m.ArrivedHash},
 		{"recorded outcome", string(m.Outcome)},
 		{"cannot be read", strings.Join(item.DeadLetter.Damage, ", ")},
 	}...))

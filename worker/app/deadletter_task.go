@@ -191,7 +191,7 @@ func outcomeLine(o deadletter.Outcome) string {
 		if o.Result.Removed() || o.Result == deadletter.Freed {
 			is = "was"
 		}
-		line += fmt.Sprintf(" (it %s %s)", is, o.Verdict)
+		line += fmt.Sprintf(" (verdict %s %s)", is, o.Verdict)
 	}
 	if o.Detail != "" {
 		line += ". " + deadletter.Visible(o.Detail)

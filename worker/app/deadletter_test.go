@@ -220,7 +220,7 @@ func TestDeadletter_JournalsReason(t *testing.T) {
 	require.Contains(t, d.ok("reprocess", "2", "--reason", "ticket 7", "--dry-run"), "would-act")
 	require.Equal(t, 4, countDeadLetters(t, d.env))
 	require.Contains(t, d.ok("reprocess", "2", "--reason", "ticket 7", "--actor", "ann"),
-		"2  m2  reprocess: applied (it was never-applied)")
+		"2  m2  reprocess: applied (verdict was never-applied)")
 	require.Equal(t, 3, countDeadLetters(t, d.env))
 	require.Contains(t, d.env.Stored(), "m2~part.line-2", "the handler also stored the lines")
 

@@ -109,7 +109,7 @@ func serveHealth(address string, h http.Handler, log *slog.Logger) (func(), erro
 			address, err)
 	}
 
-	log.LogAttrs(context.Background(), slog.LevelInfo, "health is served",
+	log.LogAttrs(context.Background(), slog.LevelInfo, "serving health endpoints",
 		slog.String("address", listener.Addr().String()))
 	server := healthServer(h)
 	go func() {

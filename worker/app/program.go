@@ -86,7 +86,7 @@ var validName = regexp.MustCompile(`^[a-z][a-z0-9]*(-[a-z0-9]+)*$`)
 // withDefaults returns a copy with defaults applied and passed on to the sources.
 func (p Program) withDefaults() Program {
 	p.Version = cmp.Or(p.Version, builtVersion())
-	p.Summary = cmp.Or(p.Summary, "Turn at-least-once messages into documents that are committed once")
+	p.Summary = cmp.Or(p.Summary, "Idempotent Azure Service Bus consumer that commits to Cosmos DB")
 	p.Sources = slices.Clone(p.Sources)
 	for i := range p.Sources {
 		s := &p.Sources[i]

@@ -4,9 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
-
-	"github.com/orderworker/orderworker/internal/backoff"
 )
 
 // A priority orders the messages that wait for a slot.
@@ -162,27 +159,4 @@ func (w *Worker) surrenderSlot(d *delivery, r *progress) {
 		w.slots.release(p)
 		w.credits.free()
 	}()
-}
-
-// A rateLimiter spaces handler runs evenly. It is safe for concurrent use.
-type rateLimiter struct {
-	perSecond float64 // 0 is unlimited
-
-	mu   sync.Mutex
-	next time.Time
-}
-
-// wait blocks until the next run may start. It returns false if ctx ends first.
-func (l *rateLimiter) wait(ctx context.Context) bool {
-	if l.perSecond == 0 {
-		return true
-	}
-
-	l.mu.Lock()
-	now := time.Now()
-	wait := max(l.next.Sub(now), 0)
-	l.next = now.Add(wait + time.Duration(float64(time.Second)/l.perSecond))
-	l.mu.Unlock()
-
-	return backoff.Sleep(ctx, wait)
 }

@@ -116,7 +116,7 @@ func TestAdvice_CoversEveryFault(t *testing.T) {
 	require.NotContains(t, brokerfault.NoToken.Advice(), "Data Receiver", "a role cannot fix a token failure")
 }
 
-func TestSaid_StripsRequestIDs(t *testing.T) {
+func TestResponse_StripsRequestIDs(t *testing.T) {
 	tests := []struct {
 		name string
 		err  error
@@ -151,10 +151,10 @@ func TestSaid_StripsRequestIDs(t *testing.T) {
 	}
 
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) { require.Equal(t, tt.want, brokerfault.Said(tt.err)) })
+		t.Run(tt.name, func(t *testing.T) { require.Equal(t, tt.want, brokerfault.Response(tt.err)) })
 	}
 
-	long := brokerfault.Said(&amqp.Error{
+	long := brokerfault.Response(&amqp.Error{
 		Condition:   "a:b",
 		Description: string(make([]rune, 2000)) + fmt.Sprintf("%01000d é", 7),
 	})

@@ -58,5 +58,5 @@ func TestCause_UnwrapsSDKError(t *testing.T) {
 	})
 
 	require.Equal(t, brokerfault.Broken, brokerfault.Of(err), "the broker responded")
-	require.Equal(t, "amqp:internal-error: The service was unable to process the request.", brokerfault.Said(err))
+	require.Equal(t, "amqp:internal-error: The service was unable to process the request.", brokerfault.Response(err))
 }

@@ -17,9 +17,9 @@ const (
 	maxText     = 1000
 )
 
-// Said returns the broker's response on one line of up to about 300 bytes, condition or status
+// Response returns the broker's response on one line of up to about 300 bytes, condition or status
 // first, without per-request IDs. It returns "" if err has no response.
-func Said(err error) string {
+func Response(err error) string {
 	err = Cause(err)
 	if e := remoteError(err); e != nil {
 		return oneLine(strings.TrimSuffix(string(e.Condition)+": "+stripIDs(e.Description), ": "), maxResponse)
@@ -37,7 +37,7 @@ func Text(err error) string {
 	if err == nil {
 		return ""
 	}
-	if response := Said(err); response != "" {
+	if response := Response(err); response != "" {
 		return response
 	}
 	if cause := Cause(err); tokenerror.Is(cause) {

@@ -41,7 +41,10 @@ func TestAdvice_NamesNextSteps(t *testing.T) {
 			[]string{"2 containers in separate accounts"}, []string{"are enough.", "--tier"},
 		},
 		"key that is too hot": {func(l *capacity.Load) {
-			l.Rate, l.Tier, l.Hottest, l.Keep = 4000, capacity.Premium, 0.9, time.Second
+			l.Rate = 4000
+			l.Tier = capacity.Premium
+			l.Hottest = 0.9
+			l.Keep = time.Second
 		}, []string{"too hot at any throughput"}, []string{"are enough.", "20 GB"}},
 		"key that is too large": {
 			func(l *capacity.Load) { l.Rate, l.Hottest = 100, 0.5 }, []string{"exceeds the 20 GB limit"},

@@ -164,14 +164,18 @@ func TestPlan_Namespaces(t *testing.T) {
 
 func TestPlan_ReplicaQuota(t *testing.T) {
 	p := capacity.PlanFor(load(func(l *capacity.Load) {
-		l.Tier, l.Rate, l.Handler = capacity.Premium, 10_000, 960*time.Millisecond
+		l.Tier = capacity.Premium
+		l.Rate = 10_000
+		l.Handler = 960*time.Millisecond
 	}))
 	require.Equal(t, 1, p.Namespaces)
 	require.Equal(t, 1000, p.Replicas)
 	require.Equal(t, 1, p.Queues)
 
 	p = capacity.PlanFor(load(func(l *capacity.Load) {
-		l.Tier, l.Rate, l.Handler = capacity.Premium, 10_001, 960*time.Millisecond
+		l.Tier = capacity.Premium
+		l.Rate = 10_001
+		l.Handler = 960*time.Millisecond
 	}))
 	require.Equal(t, 2, p.Queues)
 	require.Equal(t, 1002, p.Replicas, "501 each")

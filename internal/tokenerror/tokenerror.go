@@ -27,7 +27,7 @@ func Is(err error) bool {
 // between rulers only the status is kept.
 func Text(err error) string {
 	lines := strings.Split(err.Error(), "\n")
-	said, separator, rulers := strings.TrimSpace(lines[0]), " ", 0
+	summary, separator, rulers := strings.TrimSpace(lines[0]), " ", 0
 	for _, line := range lines[1:] {
 		cause, indented := strings.CutPrefix(line, "\t")
 		text := strings.TrimSpace(cause)
@@ -38,12 +38,12 @@ func Text(err error) string {
 		quoted := rulers%3 != 0 // ruler, status, ruler, body, ruler
 		switch {
 		case rulers%3 == 1 && strings.HasPrefix(text, "RESPONSE "):
-			said += " " + text
+			summary += " " + text
 		case quoted, !indented, text == "", strings.HasPrefix(text, "----"), strings.HasPrefix(cause, "\t"):
 		default:
-			said, separator = said+separator+text, "; "
+			summary, separator = summary+separator+text, "; "
 		}
 	}
 
-	return redact(said)
+	return redact(summary)
 }

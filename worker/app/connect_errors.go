@@ -44,7 +44,7 @@ func newBrokerProblem(where string, err error, advice func(brokerfault.Fault) st
 		return nil
 	}
 
-	cause, response := brokerfault.Cause(err), brokerfault.Said(err)
+	cause, response := brokerfault.Cause(err), brokerfault.Response(err)
 	fault := brokerfault.Of(cause)
 	what, fix, _ := strings.Cut(advice(fault), ". ")
 	switch {

@@ -267,7 +267,7 @@ func (b *Broker) Send(ctx context.Context, encoded []byte) error {
 	switch {
 	case brokerfault.Of(err) == brokerfault.TooLarge:
 		return deadletter.ErrTooLarge
-	case brokerfault.Said(err) != "":
+	case brokerfault.Response(err) != "":
 		return brokerfault.Readable(err)
 	}
 

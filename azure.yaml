@@ -6,7 +6,7 @@ name: orderworker
 metadata:
   template: orderworker@0.1.0
 requiredVersions:
-  # Older releases fail at the first deployment of a service by a template of its own (infra/worker.bicep).
+  # Older releases fail on the first deployment of a service that has its own template (infra/worker.bicep).
   azd: ">= 1.22.2"
 infra:
   provider: bicep

@@ -1,6 +1,6 @@
-"""Lays out the pages of the site in a folder: docs/, the pages of the repository's root, and one page for each example program
-with its compiled files. Links are turned into links of the site, and those to what the site does not have into links to the
-repository. Called by scripts/site.sh."""
+"""Assemble the site sources: docs/, the root pages, and one page per example program.
+
+Links point into the site where possible, and otherwise to the repository. Called by scripts/site.sh."""
 
 import posixpath
 import re
@@ -31,20 +31,20 @@ def write(path, text):
 
 
 def place(path):
-    """Where the site has a file or folder of the repository, if it does."""
+    """Return the site path for a repository path."""
     if path.startswith("docs/examples/"):
         return "/".join(path.split("/")[1:3]) + ".md"
     return PAGES.get(path) or path.removeprefix("docs/")
 
 
 def example(folder):
-    """The main file first and the tests last."""
+    """Return an example's page, with main.go first and the tests last."""
     sources = sorted(folder.glob("*.go"), key=lambda p: (p.name != "main.go", p.name.endswith("_test.go"), p.name))
-    return f"# The program {folder.name}\n\n" + "\n".join(f"## {p.name}\n\n```go\n{p.read_text(encoding='utf-8')}```\n" for p in sources)
+    return f"# Example: {folder.name}\n\n" + "\n".join(f"## {p.name}\n\n```go\n{p.read_text(encoding='utf-8')}```\n" for p in sources)
 
 
 def rewritten(text, own):
-    """The text of a page with its links turned, except in code."""
+    """Rewrite the links of a page, except in code blocks."""
     return "".join(part if FENCE.fullmatch(part) else LINK.sub(lambda m: m[1] + target(m[2], own) + m[3], part) for part in FENCE.split(text))
 
 

@@ -216,9 +216,9 @@ func TestCloudEvent_NamesMissingAttribute(t *testing.T) {
 	a := newAdmitter(t, admission.Config{KeySource: admission.FromCloudEvents()})
 	for text, want := range map[string]string{
 		`{"id":"1","source":"/s"}`:            `its body has no "specversion"`,
-		`{"specversion":"1.0","id":"1"}`:      "CloudEvent's source, and it is missing",
-		`{"specversion":"1.0","source":1}`:    "CloudEvent's source, and it is a number and not a string",
-		`{"specversion":"1.0","source":"/s"}`: "CloudEvent's id, and it is missing",
+		`{"specversion":"1.0","id":"1"}`:      "CloudEvent's source as the key: it is missing",
+		`{"specversion":"1.0","source":1}`:    "CloudEvent's source as the key: it is a number and not a string",
+		`{"specversion":"1.0","source":"/s"}`: "CloudEvent's id as the key: it is missing",
 	} {
 		_, refusal := a.Admit(simple("m", text))
 		require.Equal(t, reason.MissingMessageID, refusal.Reason)

@@ -65,7 +65,7 @@ func TestPartition_IsDeterministic(t *testing.T) {
 		},
 		{name: "the session", source: "session-id", body: `{}`, want: "cart~2F7",
 			change: func(m *azservicebus.ReceivedMessage) { s := "cart/7"; m.SessionID = &s }},
-		{name: "no session", source: "session-id", body: `{}`, detail: "session-id, and it is missing"},
+		{name: "no session", source: "session-id", body: `{}`, detail: "session-id as the partition: it is missing"},
 		{name: "the broker's partition key", source: "partition-key", body: `{}`, want: "eu",
 			change: func(m *azservicebus.ReceivedMessage) { s := "eu"; m.PartitionKey = &s }},
 	} {

@@ -209,7 +209,7 @@ func (l layout) checkCommit(c worker.Commit) error {
 		c.Claim != nil || c.PartitionKey() != c.DocumentID
 	if needsRecord && !c.WithoutRecord && !l.inboxRecords {
 		return &worker.MisconfiguredError{
-			Fix: "Set Options.InboxRecords (WORKER_INBOX_RECORD=true).",
+			Fix: "Set Options.InboxRecords (WORKER_INBOX_RECORD=true), or Changes in app.Program.",
 			Cause: errors.New("cosmosstore: separate inbox records are off, but changes, outcomes, claims, shared " +
 				"partitions and send-only handlers require them"),
 		}
@@ -262,7 +262,7 @@ func (p plan) checkBounds(changes bool) error {
 	}
 
 	return storable.TooMuch(changes,
-		"%d documents and changes totalling %d bytes, but a request is limited to %d. Send attachments by "+
+		"%d write(s) totalling %d bytes, but a request is limited to %d. Send attachments by "+
 			"reference, and numbers of more than 15 digits as strings, because such numbers are stored twice",
 		len(p.operations), size, storable.MaxBytes)
 }

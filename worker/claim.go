@@ -8,7 +8,7 @@ import (
 
 // ErrClaimLost is the cause of a handler's context when another attempt has taken over its claim.
 // The handler's result is discarded.
-var ErrClaimLost = errors.New("worker: another attempt has taken over the claim of the message")
+var ErrClaimLost = errors.New("worker: another attempt has taken over the claim")
 
 // ClaimConfig enables claims, for handlers with external effects such as payments. The inbox record
 // is stored as in progress before the handler runs, and completed with its effects. Claims require

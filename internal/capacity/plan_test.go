@@ -166,7 +166,7 @@ func TestPlan_ReplicaQuota(t *testing.T) {
 	p := capacity.PlanFor(load(func(l *capacity.Load) {
 		l.Tier = capacity.Premium
 		l.Rate = 10_000
-		l.Handler = 960*time.Millisecond
+		l.Handler = 960 * time.Millisecond
 	}))
 	require.Equal(t, 1, p.Namespaces)
 	require.Equal(t, 1000, p.Replicas)
@@ -175,7 +175,7 @@ func TestPlan_ReplicaQuota(t *testing.T) {
 	p = capacity.PlanFor(load(func(l *capacity.Load) {
 		l.Tier = capacity.Premium
 		l.Rate = 10_001
-		l.Handler = 960*time.Millisecond
+		l.Handler = 960 * time.Millisecond
 	}))
 	require.Equal(t, 2, p.Queues)
 	require.Equal(t, 1002, p.Replicas, "501 each")

@@ -77,6 +77,17 @@ func TestOnceOnly_TakesOverOnlyWithoutDoubt(t *testing.T) {
 	}
 }
 
+func TestOnceOnly_ResolveWithoutStepsRunsHandler(t *testing.T) {
+	withClaims(t, worker.Intervene, func(b *bank) {
+		b.config.Claim.OnceOnly = true
+		b.process("1", racedBy(func() { b.storeOutage(lease) }, booking(0)))
+		time.Sleep(2 * lease)
+
+		b.replica(b.topUp(nil)).Resolve(b.Context(), bankMessage("1", `{}`), true, nil)
+		b.requireOneTopUp()
+	})
+}
+
 func TestOnce_LockLostDuringStoreOutage(t *testing.T) {
 	withClaims(t, worker.Intervene, func(b *bank) {
 		b.work(b.interruptedTopUp(func() {

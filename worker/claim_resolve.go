@@ -33,7 +33,7 @@ func (p *Pipeline) Resolve(ctx context.Context, m *azservicebus.ReceivedMessage,
 	switch {
 	case !done:
 		p.rewriteClaim(ctx, r, *expired.Claim, completedSteps(expired.Steps))
-	case expired.PendingStep() != "" || replayable(expired.Steps):
+	case expired.PendingStep() != "" || !expired.InDoubt():
 		p.resumeSteps(ctx, r, expired, outcome)
 	default:
 		r.run = &run{}
@@ -60,7 +60,7 @@ func (p *Pipeline) resumeSteps(ctx context.Context, r *progress, expired Record,
 		history.steps[i].Result = result
 	}
 
-	if replayable(history.steps) && p.claims.Lease > 0 {
+	if !slices.ContainsFunc(history.steps, Step.pending) && p.claims.Lease > 0 {
 		r.reset()
 		p.beginClaim(r, *expired.Claim, history)
 		p.finish(ctx, r)

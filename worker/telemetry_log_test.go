@@ -44,7 +44,7 @@ func TestLog_Levels(t *testing.T) {
 		{
 			"a duplicate",
 			Event{Kind: EventDuplicate, Cause: CauseCommitted},
-			logLine{slog.LevelDebug, "message committed"},
+			logLine{slog.LevelDebug, "message already committed"},
 		},
 		{
 			"a duplicate across programs",

@@ -123,7 +123,7 @@ func TestSummary_TextFormatLogsEachMessage(t *testing.T) {
 			}
 
 			require.Contains(t, out.String(),
-				`msg="message committed" event=duplicate message_id=1042 document_id=1042`)
+				`msg="message already committed" event=duplicate message_id=1042 document_id=1042`)
 		})
 	}
 }

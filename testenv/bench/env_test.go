@@ -24,7 +24,8 @@ import (
 const (
 	source      = "orders"
 	destination = "stock"
-	queues      = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[{"Name":"orders"},{"Name":"stock"}]}]}}`
+
+	queues = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[{"Name":"orders"},{"Name":"stock"}]}]}}`
 )
 
 // A network describes how clients reach the emulators.

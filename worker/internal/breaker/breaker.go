@@ -56,7 +56,7 @@ type Breaker struct {
 	proven bool
 	// unwritten counts the calls of WithoutStore while proven is false.
 	unwritten int
-	// suspectsTurn lets a suspect run this trial, because no other message arrived.
+	// suspectsTurn lets a suspect run this trial, because no other message has decided it.
 	suspectsTurn bool
 }
 

@@ -207,3 +207,32 @@ func TestBreaker_SuspectRunsAfterUnprovenIncident(t *testing.T) {
 	_, ok = b.TryAcquire(1)
 	require.True(t, ok)
 }
+
+// Inconclusive retries, such as those of a patch whose target is missing, must not extend the trial.
+func TestBreaker_SuspectRunsBesideInconclusiveRetries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		down := Report{Response: Unavailable, Err: errors.New("down")}
+		b := New(Config{Failures: 5, Capacity: 4, Notify: func(Change) {}})
+		b.recordProbe(down)
+		b.recordProbe(Report{})
+
+		p, _ := b.TryAcquire(1)
+		b.Report(p, down)
+		b.recordProbe(Report{})
+
+		ctx, cancel := context.WithTimeout(t.Context(), 2*trialWait)
+		defer cancel()
+
+		go b.Run(ctx, func(context.Context) Report { return Report{} }, func() int { return 2 })
+		go func() {
+			for backoff.Sleep(ctx, time.Second) {
+				if p, ok := b.TryAcquire(2); ok {
+					b.Report(p, Report{Response: NoEvidence})
+				}
+			}
+		}()
+
+		_, err := b.Acquire(ctx, nil, 1)
+		require.NoError(t, err)
+	})
+}

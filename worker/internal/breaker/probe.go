@@ -19,8 +19,15 @@ const (
 // Run probes the store until ctx is done: whenever its health is in doubt, and periodically while
 // idle. inFlight returns the number of messages in flight.
 func (b *Breaker) Run(ctx context.Context, probe func(context.Context) Report, inFlight func() int) {
+	// The deadline spans changes, because every inconclusive commit is one.
+	var trialOver <-chan time.Time
+
 	for ctx.Err() == nil {
 		state, changed := b.Watch()
+		if state != Trial || trialOver == nil {
+			trialOver = b.trialOver()
+		}
+
 		if state == Starting || state == Open {
 			if !backoff.Sleep(ctx, b.probeWait()) {
 				continue
@@ -37,7 +44,8 @@ func (b *Breaker) Run(ctx context.Context, probe func(context.Context) Report, i
 		select {
 		case <-changed:
 		case <-ctx.Done():
-		case <-b.trialOver():
+		case <-trialOver:
+			trialOver = nil
 			b.endIdleTrial(inFlight())
 		case <-time.After(idleAfter + rand.N(idleAfter)):
 			b.probeIdle(ctx, probe)
@@ -128,19 +136,21 @@ func (b *Breaker) recordIdleProbe(r Report, begun time.Time) {
 	b.notify(change)
 }
 
-// endIdleTrial ends a trial that had no message to try, relying on the probe alone. If only
-// suspects are waiting, they get their turn.
+// endIdleTrial ends a trial that had no message to try, relying on the probe alone. Otherwise
+// the waiting suspects get their turn, since no other message has been conclusive.
 func (b *Breaker) endIdleTrial(inFlight int) {
 	b.mu.Lock()
+	idle := inFlight == 0 && b.active == 0
+
 	var change Change
 	switch {
-	case b.state != Trial || b.active > 0:
-	case inFlight == 0 && !b.proven:
+	case b.state != Trial:
+	case idle && !b.proven:
 		change = b.endIncidentLocked() // report ready, but stay in Trial until the first commit
 		b.broadcastLocked()
-	case inFlight == 0:
+	case idle:
 		change = b.rampLocked()
-	case b.waiting > 0 && b.waiting == b.blame.waiting && !b.suspectsTurn:
+	case b.blame.waiting > 0 && !b.suspectsTurn:
 		b.suspectsTurn = true
 		b.broadcastLocked()
 	}

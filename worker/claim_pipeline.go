@@ -57,6 +57,12 @@ func (p *Pipeline) claim(ctx context.Context, r *progress, g guards) {
 
 	p.beginClaim(r, *expired.Claim, history)
 	g.store(ctx, r, p.acquire)
+
+	// Losing the race is not a failure of this message, even if the winner has already given up.
+	if r.Judgement == ClaimExpired && r.Cause == CauseUncertain {
+		r.Judgement = InProgress
+		r.decide(CauseInProgress, "", "Another attempt took over the claim first.")
+	}
 }
 
 // beginClaim prepares the claim that follows earlier, which is zero for the first.

@@ -406,3 +406,18 @@ func TestClaimConfig_Validate(t *testing.T) {
 	require.NoError(t, worker.Config{Claim: worker.ClaimConfig{Lease: lease, OnExpired: worker.Intervene}}.Validate())
 	require.NoError(t, worker.InDoubt(nil))
 }
+
+func TestClaim_LostTakeoverWaitsForTheNextTry(t *testing.T) {
+	claiming(t, func(c *claimant) {
+		c.crash(`{}`)
+
+		overtaken := reconciling{c, func(context.Context, worker.Message) (worker.Reconciliation, error) {
+			c.crash(`{}`)
+			return worker.NotDone(), nil
+		}}
+		r := c.pipeline(overtaken, worker.TakeOver).Process(c.Context(), received("m", `{}`))
+
+		require.Equal(c, worker.CauseInProgress, r.Cause)
+		require.Empty(c, c.runs)
+	})
+}

@@ -338,10 +338,12 @@ func (c *checker) excused(t trace) bool {
 		copies := c.copiesOf(t)
 		interrupted := lostLocks || c.storeFaults && len(copies) > 1
 
-		// A takeover does not resolve the doubt if the handler then ignores the message.
-		needsOperator := c.intervene || c.wasIgnorable(t)
+		// A takeover does not resolve the doubt if the handler then ignores or rejects the message.
+		needsOperator := c.intervene || c.wasIgnorable(t) || slices.ContainsFunc(copies, func(t trace) bool {
+			return strings.HasPrefix(string(t.outcome), "Rejected")
+		})
 
-		return c.claims && slices.ContainsFunc(copies, func(t trace) bool {
+		return c.claims && !c.reconcilesSteps && slices.ContainsFunc(copies, func(t trace) bool {
 			return needsOperator && (interrupted || !c.healthy(t)) || c.mayLoseRace(t) || c.lostResult(t)
 		})
 	}
@@ -349,20 +351,23 @@ func (c *checker) excused(t trace) bool {
 	return false
 }
 
+// rerunnable reports whether the worker knows enough about a message's calls to run it again.
+func (c *checker) rerunnable(t trace) bool {
+	call := c.routes[t.route].call
+
+	return c.onceOnly || call != noCall && call != directCall
+}
+
 // mayLoseRace reports whether a claimed handler that cannot be rerun may have read a document that
 // was written before its commit.
 func (c *checker) mayLoseRace(t trace) bool {
-	r := c.routes[t.route]
-
-	return (r.call == noCall || r.call == directCall) && len(r.reads) > 0 && t.settledIn > t.sentIn
+	return !c.rerunnable(t) && len(c.routes[t.route].reads) > 0 && t.settledIn > t.sentIn
 }
 
 // lostResult reports whether a claimed handler that cannot be rerun returned effects that the store
 // rejected. Its copies must not run the handler again.
 func (c *checker) lostResult(t trace) bool {
-	r := c.routes[t.route]
-
-	return (r.call == noCall || r.call == directCall) &&
+	return !c.rerunnable(t) &&
 		slices.Contains([]outcome{conditionRejected, conditionFailed, targetMissing}, t.outcome)
 }
 

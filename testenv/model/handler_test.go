@@ -26,6 +26,9 @@ func (r *replica) handler() worker.Handler {
 		if route.call == reconciledCall {
 			h = reconciling{generated{r, route}}
 		}
+		if r.world.reconcilesSteps {
+			h = stepReconciling{generated{r, route}}
+		}
 		handlers[fmt.Sprint("route", i)] = h
 	}
 
@@ -40,7 +43,7 @@ type generated struct {
 type reconciling struct{ generated }
 
 func (h reconciling) Reconcile(ctx context.Context, m worker.Message) (worker.Reconciliation, error) {
-	if _, called := h.replica.world.called.Load(m.MessageID); !called {
+	if _, called := h.replica.world.called.Load(m.MessageID + " " + charge); !called {
 		return worker.NotDone(), nil
 	}
 
@@ -136,7 +139,7 @@ func (r *replica) call(m worker.Message, step string) {
 	if r.dead.Load() {
 		return
 	}
-	r.world.called.Store(m.MessageID, true)
+	r.world.called.Store(m.MessageID+" "+step, true)
 
 	op := opCall
 	if m.Claim.Previous {

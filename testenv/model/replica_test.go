@@ -103,6 +103,7 @@ func (r *replica) config() worker.Config {
 	}
 	if f.claims {
 		c.Claim.Lease = claimLease
+		c.Claim.OnceOnly = f.onceOnly
 	}
 	if f.intervene {
 		c.Claim.OnExpired = worker.Intervene

@@ -30,7 +30,7 @@ type features struct {
 	lagMillis                         int
 
 	sessions, outbox, lookFirst, deferral, claims, intervene bool
-	groupCommit                                              bool
+	groupCommit, onceOnly, reconcilesSteps                   bool
 	layout                                                   keyLayout
 	defaultTTL, uniqueKey, viewExists                        bool
 	storeFaults, brokerFaults, restarts                      bool
@@ -140,6 +140,7 @@ func generate(seed uint64) *scenario {
 	s.incidents = d.incidents(s)
 	d.applyFocus(s)
 	d.applyGroupCommit(s)
+	d.applyOnceOnly(s)
 
 	return s
 }

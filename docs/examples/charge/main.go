@@ -23,9 +23,9 @@ func program(getenv func(string) string) app.Program {
 	lease, _ := time.ParseDuration(cmp.Or(getenv("CHARGE_LEASE"), "1m"))
 	p := provider{url: getenv("PROVIDER_URL"), client: &http.Client{Timeout: 30 * time.Second}}
 	if getenv("PROVIDER_KEYS") == "none" {
-		return chargeProgram(charges{p}, worker.ClaimConfig{Lease: lease, OnExpired: worker.Intervene})
+		return chargeProgram(charges{p}, worker.ClaimConfig{Lease: lease, OnceOnly: true, OnExpired: worker.Intervene})
 	}
-	return chargeProgram(keyed{charges{p}}, worker.ClaimConfig{Lease: lease})
+	return chargeProgram(keyed{charges{p}}, worker.ClaimConfig{Lease: lease, OnceOnly: true})
 }
 
 func chargeProgram(h worker.Handler, claim worker.ClaimConfig) app.Program {
@@ -82,7 +82,7 @@ func (h keyed) Reconcile(ctx context.Context, m worker.Message) (worker.Reconcil
 	case id == "":
 		return worker.NotDone(), nil
 	}
-	return worker.Done(paid(m, receipt{Charge: id})), nil
+	return worker.StepDone("charge", receipt{Charge: id}), nil
 }
 
 // paid returns the effects of a successful charge.

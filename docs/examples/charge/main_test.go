@@ -152,14 +152,13 @@ type point struct {
 
 // crashPoints returns a point before and after each step of a claimed message.
 func crashPoints() []point {
-	rule := func(name, op, key string, nth int) []point {
+	rule := func(name, op, key string) []point {
 		return []point{
 			{"before-" + name, func(env *apptest.Env, _ *fakeProvider, id string, kill func()) {
-				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(nth).
-					Before(fault.Action{Kind: fault.Drop, Do: kill}))
+				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(1).Before(fault.Action{Kind: fault.Drop, Do: kill}))
 			}},
 			{"after-" + name, func(env *apptest.Env, _ *fakeProvider, id string, kill func()) {
-				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(nth).After(fault.Call(kill)))
+				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(1).After(fault.Call(kill)))
 			}},
 		}
 	}
@@ -180,13 +179,32 @@ func crashPoints() []point {
 	}
 
 	return slices.Concat(
-		rule("claim", history.CreateDocument, "~part.inbox-record", 1),
-		rule("intent", history.ExecuteBatch, "~part.inbox-record", 1),
+		rule("claim", history.CreateDocument, "~part.inbox-record"),
+		rule("intent", history.ExecuteBatch, "~part.inbox-record"),
 		[]point{charge("before"), charge("after")},
-		rule("result", history.ExecuteBatch, "~part.inbox-record", 2),
-		rule("commit", history.ExecuteBatch, "", 1),
-		rule("complete", history.Complete, "", 1),
+		armedAfterCharge(rule("result", history.ExecuteBatch, "~part.inbox-record")),
+		armedAfterCharge(rule("commit", history.ExecuteBatch, "")),
+		rule("complete", history.Complete, ""),
 	)
+}
+
+// armedAfterCharge delays the points' rules until the card is charged. The number of earlier batches
+// varies, because a message that was locked by the previous victim begins with a lookup.
+func armedAfterCharge(points []point) []point {
+	for i, p := range points {
+		points[i].kill = func(env *apptest.Env, fake *fakeProvider, id string, kill func()) {
+			fake.mu.Lock()
+			defer fake.mu.Unlock()
+
+			fake.hooks["after"] = func(key string) bool {
+				if key == id+"~part.charge" {
+					p.kill(env, fake, id, kill)
+				}
+				return true
+			}
+		}
+	}
+	return points
 }
 
 // One process is killed at each crash point, and a final worker finishes all the messages.

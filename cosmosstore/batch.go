@@ -40,7 +40,7 @@ type batchResult struct {
 	Substatus  int    `json:"subStatusCode"`
 	RetryAfter int    `json:"retryAfterMilliseconds"`
 	ETag       string `json:"eTag"`
-	// Body is the document of a read.
+	// Body is the document that a read returned.
 	Body json.RawMessage `json:"resourceBody"`
 }
 

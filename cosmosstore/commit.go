@@ -245,7 +245,7 @@ type writeResult struct {
 	expired bool
 }
 
-// failedOnChange reports whether the batch failed on the precondition of a change.
+// failedOnChange reports whether the batch failed on a change's precondition.
 func (w writeResult) failedOnChange() bool {
 	return (w.op == opBatchChange || w.op == opDelete) &&
 		(w.class == exists || w.class == preconditionFailed || w.class == absent)

@@ -65,7 +65,7 @@ func (s *Store) failed(ctx context.Context, conn *connection, r result) error {
 	return storeError(ctx, r)
 }
 
-// probeError returns the error of a probe or metadata read, or nil if the store is healthy.
+// probeError returns the error from a probe or metadata read, or nil if the store is healthy.
 func probeError(ctx context.Context, r result) error {
 	switch {
 	case r.class == done, r.class == absent, r.class == lagging:

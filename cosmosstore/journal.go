@@ -33,7 +33,7 @@ const (
 // It needs permission to create and query items, and is safe for concurrent use.
 type Journal struct{ store *Store }
 
-// Journal returns the journal of the store's container. It may be used as long as the store is
+// Journal returns the journal kept in the store's container. It may be used as long as the store is
 // open.
 func (s *Store) Journal() *Journal { return &Journal{store: s} }
 

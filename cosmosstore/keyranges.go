@@ -28,7 +28,7 @@ type partitionKeyRange struct {
 }
 
 // partitionKeyRanges returns the IDs of the container's physical partitions. It uses the REST API
-// because azcosmos v1.5 exposes the bounds of the ranges but not their IDs.
+// because azcosmos v1.5 exposes range bounds but not range IDs.
 func (s *Store) partitionKeyRanges(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()

@@ -87,7 +87,7 @@ func newLayout(p azcosmos.ContainerProperties, o Options) layout {
 	return l
 }
 
-// layoutOf returns the layout of a container, or every reason why the store cannot use it.
+// layoutOf returns a container's layout, or every reason why the store cannot use it.
 func layoutOf(p azcosmos.ContainerProperties, o Options) (layout, error) {
 	if o.ManifestOnly {
 		return newLayout(p, o), nil

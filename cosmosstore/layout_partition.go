@@ -54,7 +54,7 @@ func (l layout) placePartition(d document, partition string) bool {
 	return fits
 }
 
-// partitionOf returns the partition of a stored document.
+// partitionOf returns a stored document's partition.
 func (l layout) partitionOf(d document) string {
 	values := make([]any, len(l.paths))
 	for i, path := range l.paths {

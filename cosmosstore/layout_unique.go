@@ -43,7 +43,7 @@ func (l layout) placeholderPaths() (paths [][]string, unfillable []uniqueKey) {
 	return paths, unfillable
 }
 
-// fillable reports whether the store is free to choose the value at a path of its own documents.
+// fillable reports whether the store may set a path to any value in its own documents.
 func (l layout) fillable(path string) bool {
 	names, err := splitPath(path)
 	isKey := func(keyPath []string) bool { return slices.Equal(keyPath, names) }

@@ -23,7 +23,7 @@ func parametersOf(request map[string]json.RawMessage) json.RawMessage {
 	return request["recipe"]
 }
 
-// journalTime returns the time of a journal entry. Old entries have it only in their content.
+// journalTime returns a journal entry's timestamp. Old entries have it only in their content.
 func journalTime(at time.Time, content json.RawMessage) time.Time {
 	if !at.IsZero() {
 		return at

@@ -24,8 +24,8 @@ import (
 
 // Options configure a [Store]. A zero field selects its default.
 type Options struct {
-	// Endpoint is the address of the account, such as https://name.documents.azure.com:443/. Plain
-	// http is accepted for loopback addresses only.
+	// Endpoint is the account URL, such as https://name.documents.azure.com:443/. Plain http is
+	// accepted for loopback addresses only.
 	Endpoint string
 	// Credential authenticates with Microsoft Entra ID. Set either Credential or Key.
 	Credential azcore.TokenCredential

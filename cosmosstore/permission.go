@@ -23,7 +23,7 @@ const (
 	PermissionQuery   Permission = "query"
 )
 
-// trialID is the id and the partition of the document that trial writes address.
+// trialID is the ID and partition key of the document that trial writes address.
 const trialID = probeID + ".write"
 
 // MissingPermissions returns the kinds of request that the account denies. Each write is tried the

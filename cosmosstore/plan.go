@@ -41,7 +41,7 @@ type planned struct {
 	expectsAbsent bool
 }
 
-// changeCreate is the kind of an operation that creates a document.
+// changeCreate is the kind of operation that creates a document.
 const changeCreate worker.ChangeKind = "create"
 
 // setMember plans a patch of one top-level member. It is a separate operation because a handler's

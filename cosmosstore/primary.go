@@ -13,7 +13,7 @@ import (
 // rereadDelay separates the two replica reads of a credential that cannot read the primary.
 const rereadDelay = 50 * time.Millisecond
 
-// unconfirmedError wraps the error of a lookup whose replica returned 404 and whose primary read
+// unconfirmedError wraps the error from a lookup whose replica returned 404 and whose primary read
 // was inconclusive. A commit may ignore it and write again, because the write detects a conflict.
 type unconfirmedError struct{ error }
 

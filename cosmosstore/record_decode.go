@@ -97,7 +97,7 @@ func (d document) record(now time.Time) worker.Record {
 	return r
 }
 
-// fingerprintOf requires both an intact hash and its parameters. The hash of an unknown algorithm
+// fingerprintOf requires both an intact hash and its parameters. A hash from an unknown algorithm
 // cannot be validated; its parameters are rejected later.
 func fingerprintOf(hash, parameters json.RawMessage) *fingerprint.Fingerprint {
 	f := fingerprint.Fingerprint{Hash: stringOf(hash), Parameters: valueOf[fingerprint.Parameters](parameters)}

@@ -72,7 +72,7 @@ func requestOf(c worker.Commit, name string, at time.Time) *requestMember {
 	return r
 }
 
-// addRecord adds the members of an inbox record.
+// addRecord adds the inbox record members.
 func (r *requestMember) addRecord(c worker.Commit, state string) {
 	r.State = state
 	if state == stateClaimed {

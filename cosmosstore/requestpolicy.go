@@ -126,8 +126,8 @@ func withRequestStats(ctx context.Context) (context.Context, *requestStats) {
 
 type connectKey struct{}
 
-// connectContext returns the context of a connection attempt and its account reads. It outlives the
-// call that started it and is excluded from that call's statistics.
+// connectContext returns the context for a connection attempt and its account reads. It outlives
+// the call that started it and is excluded from that call's statistics.
 func connectContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.WithValue(context.WithoutCancel(ctx), statsKey{}, nil), connectTimeout)
 	return context.WithValue(ctx, connectKey{}, ctx), cancel

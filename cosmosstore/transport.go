@@ -39,7 +39,7 @@ func newHTTPClient(roots *x509.CertPool) *http.Client {
 	}
 }
 
-// tokenError is the failure of a credential.
+// tokenError is a failure to acquire a token.
 type tokenError struct{ error }
 
 func (e *tokenError) Unwrap() error { return e.error }

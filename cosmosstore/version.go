@@ -86,7 +86,7 @@ func (k *committer) observe(ctx context.Context, id string) (worker.Read, error)
 	return read, nil
 }
 
-// planTombstone writes the tombstone of a versioned delete, or removes the one that an upsert
+// planTombstone writes the tombstone for a versioned delete, or removes the one that an upsert
 // supersedes.
 func (k *committer) planTombstone() error {
 	change := k.versionedChange()

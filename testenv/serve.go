@@ -26,7 +26,7 @@ type Addresses struct {
 	Cosmos string
 }
 
-// servers holds the listeners of an environment.
+// servers holds an environment's listeners.
 type servers struct {
 	mu         sync.Mutex
 	served     Addresses        // guarded by mu; empty until Serve

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// ErrClaimLost is the cause of a handler's context when another attempt has taken over its claim.
-// The handler's result is discarded.
+// ErrClaimLost is the handler context's cancellation cause when another attempt has taken over its
+// claim. The handler's result is discarded.
 var ErrClaimLost = errors.New("worker: another attempt has taken over the claim")
 
 // ClaimConfig enables claims, for handlers with external effects such as payments. The inbox record
@@ -34,7 +34,7 @@ type ClaimPolicy int
 
 const (
 	// TakeOver runs the handler again with Message.Claim.Previous set. Use it if external calls are
-	// idempotent. Once the result of a run is dead-lettered, only an operator can start another.
+	// idempotent. Once a run's result is dead-lettered, only an operator can start another.
 	TakeOver ClaimPolicy = iota
 	// Intervene dead-letters the message as ClaimExpired, for an operator to resolve.
 	Intervene
@@ -48,7 +48,7 @@ type Reconciler interface {
 	Reconcile(ctx context.Context, m Message) (Reconciliation, error)
 }
 
-// A Reconciliation is what a [Reconciler] found. The zero value is [Unknown].
+// A Reconciliation is a [Reconciler]'s finding. The zero value is [Unknown].
 type Reconciliation struct {
 	found   finding
 	effects Effects
@@ -72,8 +72,8 @@ func Done(e Effects) Reconciliation {
 	return Reconciliation{found: foundDone, effects: e}
 }
 
-// StepDone reports that the call of a [Once] step took effect. The handler resumes, and gets result
-// from that step. Unless name is Message.Claim.PendingStep, the finding counts as [Unknown].
+// StepDone reports that a [Once] step's external call took effect. The handler resumes, and gets
+// result from that step. Unless name is Message.Claim.PendingStep, the finding counts as [Unknown].
 func StepDone(name string, result any) Reconciliation {
 	return Reconciliation{found: foundStepDone, step: name, result: result}
 }
@@ -103,7 +103,7 @@ func InDoubt(err error) error {
 
 // A ClaimRecord is the claim in an inbox record that is in progress.
 type ClaimRecord struct {
-	// Number counts the claims of the message, from 1.
+	// Number counts the claims on the message, from 1.
 	Number int
 	// Lease is how long the claim lasts after Since, in whole seconds, or zero if it has ended.
 	Lease time.Duration

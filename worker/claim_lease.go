@@ -35,7 +35,7 @@ type lease struct {
 	cost     cost
 }
 
-// claimHistory is what a claim inherits from earlier attempts.
+// claimHistory is the state that a claim inherits from earlier attempts.
 type claimHistory struct {
 	steps []Step
 	// inDoubt is true if an earlier attempt may have had an effect that is not recorded.

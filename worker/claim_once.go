@@ -143,7 +143,7 @@ func encodeResult(name string, value any) ([]byte, error) {
 	return result, nil
 }
 
-// saveIntent stores the intent of a step. It fails after another store call has failed, because
+// saveIntent stores the intent to run a step. It fails after another store call has failed, because
 // the run will be discarded and may have reached this step only as a fallback.
 func (u *run) saveIntent(ctx context.Context, name string) error {
 	call := storeCall{step: name}

@@ -17,7 +17,7 @@ import (
 // resubmitted a dead letter. A tool that resubmits must set it for [TakeOver] to apply.
 const PropertyResubmitCount = "orderworker-resubmit-count"
 
-// releaseTime bounds the release of a claim at the end of a delivery.
+// releaseTime is the timeout for releasing a claim at the end of a delivery.
 const releaseTime = 2 * time.Second
 
 // An unresolvedError ends a run whose claim only an operator can resolve.
@@ -211,7 +211,7 @@ func (p *Pipeline) concludeClaim(ctx context.Context, r *progress, g guards) {
 		return
 	}
 
-	// Releasing the claim of a message that had external effects would let a duplicate repeat them.
+	// Releasing the claim on a message that had external effects would let a duplicate repeat them.
 	if r.Cause == CauseIgnored && (r.stage == stagePrepared || l.stepsCompleted()) {
 		r.Commit.Reads = nil // confirm has checked them
 		p.accept(ctx, r, Effects{resolved: true})

@@ -170,8 +170,8 @@ func (p *Pipeline) passWithRetries(ctx context.Context, r *progress) {
 	}
 }
 
-// message converts the request for admission. Its key has the form of a CloudEvent's: an ID that is
-// unique within a source.
+// message converts the request for admission. It is keyed like a CloudEvent: an ID that is unique
+// within a source.
 func (r Request) message() *azservicebus.ReceivedMessage {
 	key := identity.Key{Kind: identity.CloudEvent, Source: "request:" + r.Caller, Value: r.Key}
 

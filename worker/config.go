@@ -64,7 +64,7 @@ type Config struct {
 	// GroupCommit commits messages that contend for a document in one transaction. A handler may
 	// then read writes that are never committed, in which case its result is discarded and it runs
 	// again. Enable it only if handlers make no external calls based on their reads, and use an
-	// ETag only as the condition of a change. It requires a [GroupStore], and has no effect with
+	// ETag only as a change's precondition. It requires a [GroupStore], and has no effect with
 	// sessions or claims. Defaults to false.
 	GroupCommit bool
 

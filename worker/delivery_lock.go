@@ -30,7 +30,7 @@ type lock struct {
 // shortestLock is the shortest lock duration that Service Bus can be configured with.
 const shortestLock = 5 * time.Second
 
-// newLock returns the lock of a message received now. It uses the broker's expiry if that is
+// newLock returns the lock for a message just received. It uses the broker's expiry if that is
 // earlier than configured: the message may have been buffered in transit, or the queue may have a
 // shorter lock. A fast local clock has the same effect, which only costs one renewal per message.
 func newLock(token [16]byte, duration time.Duration, lockedUntil *time.Time) *lock {

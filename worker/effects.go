@@ -76,7 +76,7 @@ type Version struct {
 	Value int64
 }
 
-// A ChangeKind is the operation of a [Change].
+// A ChangeKind identifies the operation that a [Change] performs.
 type ChangeKind string
 
 // The kinds of changes.
@@ -145,7 +145,7 @@ func Patch(id string, operations ...PatchOperation) Change {
 // [Effects.SetVersion] to keep older messages from restoring the document.
 func Delete(id, etag string) Change { return Change{Kind: ChangeDelete, ID: id, ETag: etag} }
 
-// A PatchKind is the operation of a [PatchOperation].
+// A PatchKind identifies the type of a [PatchOperation].
 type PatchKind string
 
 // The kinds of patch operations.

@@ -92,7 +92,7 @@ func bindParameters(predicate string, args []any) (string, error) {
 	return bound, errors.Join(errs...)
 }
 
-// literal returns a scalar in the syntax of the query language.
+// literal formats a scalar as a query literal.
 func literal(value any) (string, bool) {
 	text, err := json.Marshal(value)
 	if err != nil || text[0] == '{' || text[0] == '[' {
@@ -120,7 +120,7 @@ func hasConditionPrefix(predicate string) bool {
 	return len(predicate) > len(conditionPrefix) && strings.EqualFold(predicate[:len(conditionPrefix)], conditionPrefix)
 }
 
-// checkCondition validates the condition of a patch.
+// checkCondition validates a patch condition.
 func checkCondition(c Change) error {
 	needsEscape := func(r rune) bool { return r == '"' || r == '\\' || r < ' ' }
 

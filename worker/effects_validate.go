@@ -235,7 +235,7 @@ func (o PatchOperation) writes(path string) bool {
 	return o.Kind != PatchRemove && (o.Path == path || strings.HasPrefix(path, o.Path+"/"))
 }
 
-// hasVersion reports whether the content of an upsert has the version, as a number.
+// hasVersion reports whether an upsert's content includes the version, as a number.
 func hasVersion(content []byte, v Version) bool {
 	raw, _ := fingerprint.Extract(content, v.Path)
 	n, ok := fingerprint.WholeNumber(raw)

@@ -22,7 +22,7 @@ type run struct {
 	// validated is true once that group's commit has validated all of the run's reads.
 	validated bool
 
-	// effects and err are what the call returned.
+	// effects and err are the call's return values.
 	effects Effects
 	err     error
 
@@ -162,7 +162,7 @@ func (u *run) observed() observations {
 	return u.seen
 }
 
-// routed records the choice of a router.
+// routed records the route that a router chose.
 func (u *run) routed(choice routeChoice) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

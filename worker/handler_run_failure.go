@@ -13,7 +13,7 @@ type storeCall struct {
 	step     string // the intent of a Once step
 }
 
-// A storeFailure is the error of a store call that the run has not repeated successfully.
+// A storeFailure is the error from a store call that the run has not retried successfully.
 type storeFailure struct {
 	err error
 	// cancelled is true if the handler's context had ended, so it may not need the result.
@@ -37,7 +37,7 @@ func (u *run) noteCall(ctx context.Context, call storeCall, err error) {
 	u.failures[call] = storeFailure{err: err, cancelled: ctx.Err() != nil}
 }
 
-// storeError returns the error of a store call that neither succeeded nor was cancelled, or nil.
+// storeError returns the error from a store call that neither succeeded nor was cancelled, or nil.
 func (u *run) storeError() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -65,7 +65,7 @@ func (u *run) checkUnread() error {
 	return nil
 }
 
-// readFailed leaves the claim of a run without Once in doubt. The read may have followed the
+// readFailed leaves the claim in doubt unless the run uses Once. The read may have followed the
 // external call, so passing its error on does not mean that nothing happened. u may be nil.
 func (u *run) readFailed() {
 	if u != nil && u.lease != nil {

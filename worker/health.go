@@ -15,7 +15,7 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
-// The parts of a worker that can be not ready.
+// The components that determine a worker's readiness.
 const (
 	partStore        = "store"         // the store is unavailable or not yet probed
 	partBroker       = "broker"        // the broker is unavailable or not yet reached

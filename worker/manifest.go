@@ -17,7 +17,7 @@ var ErrManifestMismatch = errors.New("settings conflict with the consumer manife
 
 // ManifestConfig configures the consumer manifest, a stored record of the settings that decide
 // where a source's inbox records are. A [Worker] or [Committer] creates the manifest on first use;
-// a [Pipeline] only reads it. All of them refuse to work with conflicting settings.
+// a [Pipeline] only reads it. All of them reject conflicting settings.
 type ManifestConfig struct {
 	// Source is the path of the queue or subscription. [New] defaults it to the broker's if
 	// [Config.Program] is set. Without a source there is no manifest.

@@ -14,7 +14,7 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// A manifestView is what the pipeline needs from the manifest for each message. It is immutable.
+// A manifestView is the manifest data that the pipeline needs per message. It is immutable.
 type manifestView struct {
 	admitter *admission.Admitter
 	overlaps []overlap

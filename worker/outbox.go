@@ -33,7 +33,7 @@ type OutboxConfig struct {
 // Outbox is implemented by a [Store] that keeps [Commit.Messages] until they are sent. It is safe
 // for concurrent use and returns the same errors as the store.
 type Outbox interface {
-	// Pending returns the outbox of a document ID, or [ErrNotFound] if everything was sent.
+	// Pending returns the outbox for a document ID, or [ErrNotFound] if everything was sent.
 	Pending(ctx context.Context, partition, documentID string) (Unsent, error)
 	// Overdue returns up to limit wanted outboxes that have not been written for the idle time, by
 	// the store's clock. It omits those kept only for [Unsent.Replay]. It may return partial
@@ -98,8 +98,8 @@ func (p *Pipeline) prepareMessages(ctx context.Context, m Message, e Effects) ([
 	return p.messages.encodeMessages(ctx, m, e.Messages)
 }
 
-// toSend returns the outbox of a committed message, or nil if there is nothing to send. Unless this
-// very call created the record, it reads the outbox back: another run's messages may be committed.
+// toSend returns a committed message's outbox, or nil if there is nothing to send. Unless this very
+// call created the record, it reads the outbox back: another run's messages may be committed.
 func (p *Pipeline) toSend(ctx context.Context, r *progress) (*Unsent, error) {
 	switch existing := r.Outcome.Existing; {
 	case !r.Committed():
@@ -134,8 +134,8 @@ func (p *Pipeline) pending(ctx context.Context, r *progress) (*Unsent, error) {
 	return new(u.due(r.Message.ReplyTo)), nil
 }
 
-// send sends the outbox of a committed message, and sets r.Unsent if part of it remains. The relay
-// sends the remainder eventually; a session, which must keep its order, calls send again instead.
+// send sends a committed message's outbox, and sets r.Unsent if part of it remains. The relay sends
+// the remainder eventually; a session, which must keep its order, calls send again instead.
 func (p *Pipeline) send(ctx context.Context, r *progress) {
 	if r.sent != nil {
 		return

@@ -16,7 +16,7 @@ func (w *Worker) emitReceived(d *delivery) {
 	w.observe(e)
 }
 
-// emitPanic reports the stack of a panic, once per delivery.
+// emitPanic reports a panic's stack trace, once per delivery.
 func (w *Worker) emitPanic(d *delivery, r *progress) {
 	if stack := supervise.Stack(r.Err); stack != "" && !d.panicked {
 		d.panicked = true

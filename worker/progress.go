@@ -23,7 +23,7 @@ const (
 type progress struct {
 	Result
 
-	// earlier is not empty during the overlap of a manifest migration.
+	// earlier is not empty during a manifest migration's overlap period.
 	earlier []earlierLocation
 
 	stage stage

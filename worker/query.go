@@ -9,12 +9,12 @@ import (
 
 // A QueryStore is a [Store] that supports [Query].
 type QueryStore interface {
-	// Query returns the documents of a partition that satisfy a predicate, without the store's own.
+	// Query returns the documents in a partition that satisfy a predicate, without the store's own.
 	// It sees every commit that completed before the call, and never returns a partial result.
 	Query(ctx context.Context, partition, predicate string, args []any) (QueryResult, error)
 }
 
-// A QueryResult is the response of a [QueryStore].
+// A QueryResult is the response from a [QueryStore].
 type QueryResult struct {
 	Documents []Read
 	// Calls is the number of requests sent, and Charge their cost in request units.

@@ -163,7 +163,7 @@ func (w *Worker) Retries() []Retry {
 	return all
 }
 
-// RetryNow ends the wait of the given messages, or of all [Worker.Retries] if none are given. It
+// RetryNow immediately retries the given messages, or all [Worker.Retries] if none are given. It
 // returns how many were waiting. The attempt counts like one that was due.
 func (w *Worker) RetryNow(sequenceNumbers ...int64) int { return w.waiting.Wake(sequenceNumbers...) }
 

@@ -117,8 +117,8 @@ func (r *Router) Handle(ctx context.Context, m Message) (Effects, error) {
 		clip(name, maxReason)))
 }
 
-// dispatch calls the handler of a route. If an earlier attempt is still in doubt although the route
-// has a reconciler, middleware has hidden the router from the worker, so it is consulted here.
+// dispatch calls a route's handler. If an earlier attempt is still in doubt although the route has
+// a reconciler, middleware has hidden the router from the worker, so it is consulted here.
 func dispatch(ctx context.Context, h Handler, m Message) (Effects, error) {
 	u := runOf(ctx, m)
 	if !m.Claim.Previous || u == nil || u.lease == nil {

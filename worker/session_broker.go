@@ -32,7 +32,7 @@ type SessionAcceptor interface {
 // A SessionReceiver is a [Receiver] that has locked a session.
 type SessionReceiver interface {
 	Receiver
-	// LockedUntil returns the expiry of the session lock, by the broker's clock.
+	// LockedUntil returns when the session lock expires, by the broker's clock.
 	LockedUntil() time.Time
 	SessionID() string
 	// State returns the session state, which is empty if unset. SetState replaces it.

@@ -140,8 +140,8 @@ func maybeOversized(f brokerfault.Fault) bool {
 	return f == brokerfault.TooLarge || f == brokerfault.Quota || f == brokerfault.Unknown
 }
 
-// settleTime returns the time limit for a settlement: the rest of the lock, or less after a forced
-// stop.
+// settleTime returns the time limit for a settlement: the remaining lock time, or less after a
+// forced stop.
 func (w *Worker) settleTime(d *delivery) time.Duration {
 	left := d.lock.left()
 	if supervise.Closed(w.forceStop) {

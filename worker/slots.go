@@ -139,8 +139,7 @@ func (w *Worker) releaseSlot(d *delivery, r *progress) {
 	}
 }
 
-// surrenderSlot frees the slot of a finished delivery, or leaves it to a hung call until that
-// returns.
+// surrenderSlot frees a finished delivery's slot, or leaves it to a hung call until that returns.
 func (w *Worker) surrenderSlot(d *delivery, r *progress) {
 	w.releaseSlot(d, r)
 	if !d.hasSlot {

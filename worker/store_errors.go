@@ -9,8 +9,8 @@ import (
 // ErrNotFound means that a record, document or outbox does not exist.
 var ErrNotFound = errors.New("worker: document not found")
 
-// ErrConditionFailed is the cause of a [StateMovedError] when the condition of a patch is false, or
-// an inserted document exists, although everything that the handler read is unchanged.
+// ErrConditionFailed is the cause of a [StateMovedError] when a patch condition is false, or an
+// inserted document exists, although everything that the handler read is unchanged.
 var ErrConditionFailed = errors.New("worker: condition failed")
 
 // UnavailableError means that the store is temporarily unusable. It counts against the circuit

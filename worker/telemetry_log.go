@@ -10,7 +10,7 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/receiver"
 )
 
-// maxStack bounds the stack of a panic in a log line, in bytes.
+// maxStack bounds a logged panic's stack trace, in bytes.
 const maxStack = 8 << 10
 
 // A logLine is the level and message with which an event is logged.

@@ -46,8 +46,8 @@ type turnQueue struct {
 	screenUntil  time.Time
 }
 
-// A turnState is what a message in a turnQueue is doing. Only group commit uses the last two, in
-// which a message keeps its place but is passed over.
+// A turnState is a message's state in a turnQueue. Only group commit uses the last two, in which a
+// message keeps its place but is passed over.
 type turnState int
 
 const (

@@ -1,4 +1,4 @@
-// Package capacity estimates the resources, the bottleneck and the cost of a message rate.
+// Package capacity estimates resources, bottleneck and cost for a message rate.
 //
 // All functions are pure. docs/capacity.md gives the formulas and their sources. They are tested
 // against a fleet simulation in worker/internal/breaker and against measurements in testenv/bench.

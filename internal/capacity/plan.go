@@ -25,8 +25,8 @@ type Need struct {
 // A Plan lists the resources required for a load.
 type Plan struct {
 	Load Load `json:"-"`
-	// Needs follow the path of a message. First is the bottleneck among app, namespace, container
-	// and key; replicas and partitions scale out automatically.
+	// Needs are in message flow order. First is the bottleneck among app, namespace, container and
+	// key; replicas and partitions scale out automatically.
 	Needs []Need `json:"needs"`
 	First Need   `json:"first"`
 	// Replicas is the total across all queues. PerReplica is the scaler's target backlog: one

@@ -207,7 +207,7 @@ func (o Outcome) with(r Result, detail string) Outcome {
 	return o
 }
 
-// absent is the outcome of a message that is gone.
+// absent is the outcome for a message that is no longer in the queue.
 func (o Outcome) absent() Outcome {
 	return o.with(Absent, "The dead letter is no longer in the queue. The history may show who removed it.")
 }

@@ -46,7 +46,7 @@ type locks struct {
 
 	mu   sync.Mutex
 	held map[LockToken]bool // guarded by mu
-	// tokens holds the locks of the selected messages that are not yet completed.
+	// tokens holds the locks on selected messages that are not yet completed.
 	tokens map[int64]LockToken // guarded by mu
 
 	renewing sync.WaitGroup

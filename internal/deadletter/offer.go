@@ -48,7 +48,7 @@ func Offers(l *DeadLetter, v Verdict, s Settings, c Choice, now time.Time) []Off
 }
 
 // OfferOf describes what one action would do to a message. It is a pure function, so it cannot
-// check whether the queue accepts the size of a resubmitted copy.
+// check whether a resubmitted copy fits the queue's size limit.
 func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.Time) Offer {
 	r := v.rule()
 	var o Offer

@@ -13,7 +13,7 @@ import (
 	"github.com/orderworker/orderworker/internal/userfile"
 )
 
-// planVersion is the version of the file format.
+// planVersion is the file format version.
 const planVersion = 1
 
 // A Plan lists actions on dead letters, in sequence order. 100,000 steps take about 20 MB.

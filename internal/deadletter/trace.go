@@ -41,7 +41,7 @@ type Tracer struct {
 type Lookup struct {
 	// Value is a key's value or a MessageId.
 	Value string
-	// Kind is the kind of the key. If it is empty, every kind that fits Value is tried.
+	// Kind is the key's kind. If it is empty, every kind that fits Value is tried.
 	Kind identity.Kind
 	// EventSource is the source of a CloudEvent.
 	EventSource string
@@ -71,7 +71,7 @@ const (
 	StageAction        Stage = "operator-action"
 )
 
-// An Event is one entry in the timeline of a key.
+// An Event is one entry in a key's timeline.
 type Event struct {
 	At     time.Time `json:"at,omitzero"`
 	Stage  Stage     `json:"stage"`
@@ -398,7 +398,7 @@ func (s *search) addOutbox(ctx context.Context, at Location, committedAt time.Ti
 // NeedsPartition reports whether a lookup needs a partition value in addition to the key.
 func (s Settings) NeedsPartition() bool { return s.Scope.Partition != "" && s.Scope.Partition != "key" }
 
-// NeedsEventSource reports whether a lookup needs the source of a CloudEvent.
+// NeedsEventSource reports whether a lookup needs a CloudEvent source.
 func (s Settings) NeedsEventSource() bool { return strings.HasPrefix(s.Scope.Key, "cloudevent") }
 
 // HistoryDays returns how many days of the journal are searched. They cover the whole archive.

@@ -153,7 +153,7 @@ type Verdict struct {
 	RetryAfter time.Duration
 }
 
-// Decide computes the verdict of a message from a preview by the worker's pipeline. It is a pure
+// Decide computes a message's verdict from a preview by the worker's pipeline. It is a pure
 // function.
 func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 	if other := foreignOwner(l, s); other != "" {

@@ -24,7 +24,7 @@ type Store interface {
 	CreateManifest(ctx context.Context, n int, entry []byte) error
 }
 
-// Read returns known followed by the entries appended since. On error it returns what it has read,
+// Read returns known followed by the entries appended since. On error it returns the entries read,
 // so that a retry can resume there.
 func Read(ctx context.Context, s Store, known Log) (Log, error) {
 	log := slices.Clip(known)

@@ -1,5 +1,5 @@
-// Package amqp names the AMQP 1.0 types in the API of the Service Bus emulator, so that a test can
-// build a message for Broker.Send, inspect a Snapshot or call Broker.SetMute.
+// Package amqp names the AMQP 1.0 types in the Service Bus emulator's API, so that a test can build
+// a message for Broker.Send, inspect a Snapshot or call Broker.SetMute.
 package amqp
 
 import "github.com/orderworker/orderworker/testenv/internal/amqp"

@@ -47,7 +47,7 @@ var (
 		),
 		excluded: []string{"TestNewClientWithWebsockets"},
 	}
-	// liveAdministration are the tests of the administration client.
+	// liveAdministration lists the administration client's tests.
 	liveAdministration = livePackage{
 		dir:   "admin",
 		files: []string{"admin_client_test.go", "admin_client_topic_filtercount_live_test.go"},

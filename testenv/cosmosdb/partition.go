@@ -14,7 +14,7 @@ type partitionKey []any
 // undefined is the key component of a document with no value at the partition key path.
 type undefined struct{}
 
-// maxKey is the limit of a partition key value in bytes.
+// maxKey is the maximum size of a partition key value in bytes.
 const maxKey = 2048
 
 // hashedBytes is the number of string bytes that hash version 1 uses. Longer values are accepted,

@@ -101,7 +101,7 @@ func readPatchPath(o *jsondoc.Object, member string) ([]string, error) {
 
 var systemProperties = []string{"_rid", "_self", "_etag", "_attachments", "_ts"}
 
-// applies reports whether the condition of the patch holds for a document.
+// applies reports whether the patch condition holds for a document.
 func (p patch) applies(doc *jsondoc.Object) (bool, error) {
 	if p.condition == "" {
 		return true, nil
@@ -171,7 +171,7 @@ func (s patchStep) move(doc *jsondoc.Object) error {
 	return patchStep{op: "add", path: s.path, value: value}.apply(doc)
 }
 
-// elementAt returns the element of an array that a path names.
+// elementAt returns the array element at a path.
 func elementAt(doc *jsondoc.Object, path []string) (any, bool) {
 	parent, _ := jsondoc.At(doc, path[:len(path)-1])
 	list, _ := parent.([]any)

@@ -56,7 +56,7 @@ func (c *container) describeRange(i int) *jsondoc.Object {
 	return o
 }
 
-// feedBody is the envelope of a list.
+// feedBody is the envelope for a list response.
 func feedBody(rid, member string, list []any) []byte {
 	o := jsondoc.NewObject()
 	o.Set("_rid", rid)

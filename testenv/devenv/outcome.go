@@ -81,7 +81,7 @@ type outcome struct {
 	written, writtenAt int
 }
 
-// outcomeOf summarises the events of the message with the given sequence number, or returns nil if
+// outcomeOf summarises the events for the message with the given sequence number, or returns nil if
 // it is unsettled. It relies on the demo never running two deliveries for one document
 // concurrently.
 func outcomeOf(events []history.Event, sequence int64, document string) *outcome {

@@ -58,7 +58,7 @@ func (r *round) run(ctx context.Context, length time.Duration, sum *tally) (err 
 	return nil
 }
 
-// replenish replaces workers that have exited, including the two of the downstream consumer.
+// replenish replaces workers that have exited, including the downstream consumer's two.
 func (r *round) replenish() error {
 	err := r.fleet.replenish(r.options.workers)
 	if r.next != nil {

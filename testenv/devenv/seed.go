@@ -16,7 +16,7 @@ import (
 // maxSeedDocument leaves room for indentation around the 2 MB that Cosmos DB stores.
 const maxSeedDocument = 16 << 20
 
-// seed stores the documents of a --seed value, which is [DATABASE/NAME=]FILE.
+// seed stores the documents named by a --seed value, which is [DATABASE/NAME=]FILE.
 func seed(account *cosmosdb.Account, containers []container, value string, warnings io.Writer) error {
 	target, name := containers[0], value
 	for _, c := range containers {

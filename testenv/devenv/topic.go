@@ -16,13 +16,13 @@ const topicConfig = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Topics
 	{"Name":"order-events","Subscriptions":[
 	{"Name":"billing"},{"Name":"shipping","Properties":{"LockDuration":"PT5S","RequiresSession":true}}]}]}]}}`
 
-// consumers are the subscriptions of the topic, in the order of the fleets.
+// consumers are the topic's subscriptions, in fleet order.
 var consumers = [...]string{"billing", "shipping"}
 
 // topicMessages are sent in this order; a customer is a session.
 var topicMessages = [...]string{"Ada-1", "Grace-1", "Ada-2", "Grace-2", "Ada-3", "Grace-3"}
 
-// topicPromise is checked against the order of the creates.
+// topicPromise is checked against the order in which documents were created.
 const topicPromise = "Each consumer applies each message once, in session order if it uses sessions."
 
 // subscribe shows that each consumer of a topic applies every message, and that sessions preserve

@@ -1,4 +1,4 @@
-// Package history records the operations of the emulators and checks invariants against them.
+// Package history records emulator operations and checks invariants against them.
 //
 // The emulators append an [Event] for every effect and every rejected request. A [Log] is safe for
 // concurrent use, and a nil *Log records nothing. [Check] verifies a complete log.
@@ -23,7 +23,7 @@ type Event struct {
 	Entity string `json:"entity,omitempty"`
 	// Key is the MessageId, or the document id.
 	Key string `json:"key,omitempty"`
-	// Partition is the JSON of a document's partition key value.
+	// Partition is a document's partition key value, as JSON.
 	Partition string `json:"partition,omitempty"`
 	// Sequence is the broker's sequence number of the message.
 	Sequence int64 `json:"sequence,omitempty"`
@@ -52,7 +52,7 @@ type Event struct {
 	Note string `json:"note,omitempty"`
 }
 
-// Seeded is the note of a write that a test or demo made directly, without a client.
+// Seeded is the note on a write that a test or demo made directly, without a client.
 const Seeded = "stored without a request"
 
 // A Write is an event's effect on one document.

@@ -54,7 +54,7 @@ type Options struct {
 	// block.
 	OnRefusal func(what string)
 	// MaxMessageSize limits a message or a batch, in bytes. A batch never exceeds 1 MB. Defaults to
-	// 262144, the limit of the Standard tier.
+	// 262144, the Standard tier limit.
 	MaxMessageSize int
 	// AcceptAnyProperty accepts application properties that Azure rejects: binary values, lists,
 	// maps and values over 32 KB.

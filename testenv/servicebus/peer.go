@@ -29,7 +29,7 @@ func newPeer(b *Broker) *peer {
 
 func peerOf(l *amqp.Link) *peer { return l.Conn().Data.(*peer) }
 
-// close stops the timers of a connection that has ended.
+// close stops a closed connection's timers.
 func (p *peer) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

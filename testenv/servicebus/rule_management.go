@@ -23,7 +23,7 @@ const (
 
 const condExists = "com.microsoft:entity-already-exists"
 
-// onRules wraps an operation on the rules of a subscription.
+// onRules wraps an operation on a subscription's rules.
 func onRules(r *request, do func(e *entity, name string) reply) (fault.Point, func() reply, *reply) {
 	e := r.node.store.entity
 	if e.kind != kindSubscription || r.node.store.dead {
@@ -101,7 +101,7 @@ func (b *Broker) enumerateRules(r *request) (fault.Point, func() reply, *reply) 
 	})
 }
 
-// ruleOf reads the filter and the action of a rule description. Without a known filter it returns
+// ruleOf reads the filter and action from a rule description. Without a known filter it returns
 // nil.
 func ruleOf(d amqp.Map) (Filter, string) {
 	part := func(name string) amqp.Map {

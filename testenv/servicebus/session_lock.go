@@ -53,7 +53,7 @@ func (n *session) extendLocked(now time.Time) {
 	}
 }
 
-// renewLocked extends the lock of a session.
+// renewLocked extends a session lock.
 func (n *session) renewLocked(now time.Time) {
 	n.extendLocked(now)
 	n.recordLocked(history.RenewSession)
@@ -81,7 +81,7 @@ func (n *session) onDeadlineLocked(now time.Time) {
 	})
 }
 
-// releaseLocked releases the session of a detached receiver. Its messages become available with
+// releaseLocked releases a detached receiver's session. Its messages become available with
 // unchanged delivery counts, as Azure documents for a closed session.
 func (n *session) releaseLocked(now time.Time) {
 	s := n.store

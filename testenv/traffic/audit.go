@@ -26,7 +26,7 @@ type Words struct {
 // poisonReasons includes the broker's own, for a last delivery that was lost to a kill.
 var poisonReasons = []string{"HandlerError", "MaxDeliveryCountExceeded"}
 
-// A storedOrder holds the JSON of an order and of its line documents.
+// A storedOrder holds an order and its line documents as JSON.
 type storedOrder struct {
 	Body  string
 	Lines []string

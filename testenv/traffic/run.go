@@ -12,11 +12,11 @@ import (
 type Run struct {
 	// Sent are the messages by their sequence numbers.
 	Sent map[int64]Message
-	// Queue is the path of the queue.
+	// Queue is the queue path.
 	Queue string
 	// Events is the whole history.
 	Events []history.Event
-	// Documents holds the JSON of the final documents, by ID.
+	// Documents holds the final documents as JSON, by ID.
 	Documents map[string]string
 	// Delivered holds the downstream consumer's documents. It is nil if the consumer sends nothing.
 	Delivered map[string]string

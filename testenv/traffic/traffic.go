@@ -30,7 +30,7 @@ const (
 // TypeOrder is the Type of an order. Any other type is a command.
 const TypeOrder = "order"
 
-// EntityProperty is the application property that names the entity of a message.
+// EntityProperty is the application property that names a message's entity.
 const EntityProperty = "entity"
 
 // A Message is one message to send.

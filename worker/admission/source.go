@@ -38,8 +38,8 @@ func FromProperty(name string) KeySource { return KeySource{source{formProperty,
 // FromBody uses the string or integer at a JSON pointer (RFC 6901) in [Message.Body] as the key.
 func FromBody(pointer string) KeySource { return KeySource{source{formBody, pointer}} }
 
-// FromCloudEvents takes the key from the source and the id of a CloudEvent, in binary or structured
-// mode.
+// FromCloudEvents takes the key from a CloudEvent's source and id attributes, in binary or
+// structured mode.
 func FromCloudEvents() KeySource { return KeySource{source{form: formCloudEvents}} }
 
 // ParseKeySource parses "message-id", "property:NAME", "body:/json/pointer" or "cloudevents". The

@@ -13,7 +13,7 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// previewLine is what the worker would decide for one message.
+// previewLine is the predicted decision for one message.
 type previewLine struct {
 	SequenceNumber int64  `json:"sequenceNumber"`
 	Key            string `json:"key,omitempty"`

@@ -192,7 +192,7 @@ func writeOutbox(out io.Writer, u worker.Unsent) error {
 	return nil
 }
 
-// pending returns the outbox of a key, or of a document ID as the list prints it.
+// pending returns the outbox for a key, or for a document ID as the list prints it.
 func (r *review) pending(ctx context.Context, key keyFlags, value string) (worker.Unsent, error) {
 	admission := r.config.worker.Admission
 	id, err := key.documentID(admission.Consumer, value)
@@ -226,7 +226,7 @@ func (r *review) pending(ctx context.Context, key keyFlags, value string) (worke
 	return u, err
 }
 
-// searchOutbox finds the outbox of a document ID whose partition is unknown.
+// searchOutbox finds the outbox for a document ID whose partition is unknown.
 func (r *review) searchOutbox(ctx context.Context, id string) (worker.Unsent, error) {
 	found, err := r.store.Overdue(ctx, 0, 2, func(u worker.Unsent) bool { return u.DocumentID == id })
 	switch {

@@ -17,8 +17,8 @@ import (
 // stopTimeout bounds all of a source's [Env.OnStop] functions together.
 const stopTimeout = 5 * time.Second
 
-// Env is what [Program.Setup] can use and extend. Its fields stay valid until the command ends.
-// Call its methods only during Setup.
+// Env is the environment that [Program.Setup] can use and extend. Its fields stay valid until the
+// command ends. Call its methods only during Setup.
 type Env struct {
 	// Logger has the configured level and format. Outside the run command it writes to standard
 	// error.

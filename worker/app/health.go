@@ -16,7 +16,7 @@ import (
 const (
 	// healthOff is the listen address that disables a server.
 	healthOff = "off"
-	// readinessTimeout is shorter than the timeout of the healthcheck command.
+	// readinessTimeout is shorter than the healthcheck command's timeout.
 	readinessTimeout = 2 * time.Second
 )
 

@@ -151,7 +151,7 @@ func (s *summary) start() (stop func()) {
 	}
 }
 
-// eventAssigned is the event of the warning about ids that look assigned by the broker.
+// eventAssigned is the event name for the warning about IDs that look broker-assigned.
 const eventAssigned = "assigned_message_ids"
 
 // assignedFix is the advice for senders that set no MessageId.

@@ -47,7 +47,7 @@ func (c config) manifestConfig() worker.ManifestConfig {
 const manifestTimeout = 15 * time.Second
 
 // readManifest returns the container's manifest. It opens a separate store, because the manifest
-// determines the options of the one that the command will use.
+// determines the options for the command's main store.
 func (c config) readManifest(ctx context.Context) (manifest.Log, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
 	defer cancel()

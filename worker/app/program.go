@@ -19,7 +19,7 @@ import (
 	"github.com/orderworker/orderworker/worker/admission"
 )
 
-// A Program is a message consumer: a handler and what it requires of its deployment.
+// A Program is a message consumer: a handler and its deployment requirements.
 type Program struct {
 	// Name identifies the program in help, logs, telemetry, inbox records and dead letters. It has
 	// at most 40 lower-case letters, digits and hyphens, and starts with a letter. Changing it

@@ -15,7 +15,7 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// sourceHeader names the source of a request to /retries, and may be empty. Requiring it also keeps
+// sourceHeader names the source that /retries applies to, and may be empty. Requiring it also keeps
 // web pages out, since browsers do not send custom headers across origins.
 const sourceHeader = "Orderworker-Source"
 

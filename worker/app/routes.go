@@ -16,7 +16,7 @@ type route struct {
 	handler http.Handler
 }
 
-// newMux turns the panic of an invalid or conflicting pattern into an error.
+// newMux turns the panic caused by an invalid or conflicting pattern into an error.
 func newMux(routes []route) (mux *http.ServeMux, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {

@@ -258,7 +258,7 @@ func (c *canonicaliser) compareNames(a, b member) int {
 	return bytes.Compare(c.names[a.name:a.nameEnd], c.names[b.name:b.nameEnd])
 }
 
-// sort orders by name the members of the object that starts at offset start.
+// sort sorts the members of the object at offset start by name.
 func (c *canonicaliser) sort(start int, own []member) {
 	slices.SortFunc(own, c.compareNames)
 	c.scratch = append(c.scratch[:0], c.out[start:]...)

@@ -9,7 +9,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// The values of the fields of [Parameters].
+// Values for the [Parameters] fields.
 const (
 	// Version1 is the current version of the canonical form.
 	Version1 = 1

@@ -18,8 +18,8 @@ const (
 	tagMessage    = "~message-sha256." // an outgoing MessageId that would be too long
 )
 
-// PartDocumentID returns the ID of an additional document of a message, such as part "line-1". IDs
-// are unique per message and part, and never equal a key's ID. documentID must come from
+// PartDocumentID returns the ID of a message's additional document, such as part "line-1". IDs are
+// unique per message and part, and never equal a key's ID. documentID must come from
 // [Key.DocumentID].
 func PartDocumentID(documentID, part string) string {
 	id := documentID + tagPart + escape(part, "")
@@ -35,7 +35,7 @@ func PartDocumentID(documentID, part string) string {
 	return tagPartDigest + hex.EncodeToString(h.Sum(nil))
 }
 
-// MaxMessageID is the Service Bus limit for the length of a MessageId.
+// MaxMessageID is the maximum MessageId length in Service Bus.
 const MaxMessageID = 128
 
 // OutgoingMessageID derives the MessageId of a named outgoing message from the incoming message's

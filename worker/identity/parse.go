@@ -37,7 +37,7 @@ func ParsePartDocumentID(id string) (documentID, part string, err error) {
 var ErrDigest = errors.New("identity: the id is a digest; its key is stored in the document")
 
 // ErrNotKeyID is returned by [ParseDocumentID] for a string that is not the document id of any key,
-// such as the id of a further document of a message.
+// such as the id of a message's additional document.
 var ErrNotKeyID = errors.New("identity: not the document id of a key")
 
 // ParseDocumentID returns the key whose document id is id. It accepts exactly the results of

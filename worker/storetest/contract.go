@@ -139,7 +139,7 @@ type fixture struct {
 	prefix  string
 }
 
-// commit returns the commit of a new message: an order with the given number of lines.
+// commit returns a commit for a new message: an order with the given number of lines.
 func (f *fixture) commit(id, body string, lines int) (worker.Commit, worker.Rehash) {
 	f.Helper()
 	return f.commitWith(admission.Config{}, f.prefix+id, body, lines)
@@ -197,7 +197,7 @@ func (f *fixture) requireJudgement(want worker.Judgement, c worker.Commit, rehas
 	return o
 }
 
-// find returns the record of a commit, which must be stored.
+// find returns a commit's record, which must be stored.
 func (f *fixture) find(c worker.Commit) worker.Record {
 	f.Helper()
 	r, err := f.store.Find(f.ctx, c.Partition, c.DocumentID)

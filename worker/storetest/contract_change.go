@@ -11,7 +11,7 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// change returns the commit of a new message that changes documents in a partition.
+// change returns a commit for a new message that changes documents in a partition.
 func (f *fixture) change(id, partition string, changes ...worker.Change) (worker.Commit, worker.Rehash) {
 	f.Helper()
 	c, rehash := f.commit(id, fmt.Sprintf(`{"message":%q}`, id), 0)

@@ -20,7 +20,7 @@ func (f *fixture) outbox() worker.Outbox {
 	return o
 }
 
-// sending returns the commit of an order with the named outgoing messages.
+// sending returns a commit for an order with the named outgoing messages.
 func (f *fixture) sending(id string, names ...string) (worker.Commit, worker.Rehash) {
 	f.Helper()
 	c, rehash := f.commit(id, `{"amount":40}`, 0)

@@ -43,10 +43,10 @@ func NewFaulty(s Store) *Faulty {
 	return f
 }
 
-// OnCommit sets the function that returns the fault of the nth commit, counted from 1, or nil.
+// OnCommit sets the function that returns the fault for the nth commit, counted from 1, or nil.
 func (f *Faulty) OnCommit(decide func(n int, c worker.Commit) *Fault) { f.decide.Store(&decide) }
 
-// OnReady sets the function that returns the result of the nth call of Ready.
+// OnReady sets the function that returns the result of the nth call to Ready.
 func (f *Faulty) OnReady(ready func(n int) error) { f.ready.Store(&ready) }
 
 // Down makes Commit and Ready fail with err until Up is called.

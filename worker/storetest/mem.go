@@ -348,7 +348,7 @@ func (m *Mem) Creations(documentID string) int {
 }
 
 // Plant stores a record under an ID, as another program would. A record without a key and a
-// fingerprint stands for an ordinary document.
+// fingerprint represents an ordinary document.
 func (m *Mem) Plant(id string, r worker.Record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -19,7 +19,7 @@ type provider struct {
 	client *http.Client
 }
 
-// charge charges a card and returns the id of the charge.
+// charge charges a card and returns the charge ID.
 func (p provider) charge(ctx context.Context, key string, pay payment) (string, error) {
 	body, err := json.Marshal(pay)
 	if err != nil {

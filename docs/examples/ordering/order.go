@@ -96,7 +96,7 @@ func pay(ctx context.Context, m worker.Message, ref orderRef) (worker.Effects, e
 	return worker.Ignore("AlreadyPaid"), nil
 }
 
-// cancel returns the stock of an unpaid order.
+// cancel releases the stock reserved for an unpaid order.
 func cancel(ctx context.Context, m worker.Message, ref orderRef) (worker.Effects, error) {
 	o, err := worker.Load[order](ctx, m, "order-"+ref.OrderID)
 	if err != nil {

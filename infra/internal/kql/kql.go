@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// Table is the input and the output of an operator.
+// Table is an operator's input or output.
 type Table struct {
 	Columns []string
 	Rows    []Row
 }
 
-// pipeline computes a table from the tables of the workspace.
+// pipeline computes a table from the workspace tables.
 type pipeline func(tables map[string]Table, now time.Time) (Table, error)
 
 // operator computes a table from the one before it.

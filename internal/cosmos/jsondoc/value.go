@@ -42,7 +42,7 @@ func (o *Object) Get(name string) (any, bool) {
 	return nil, false
 }
 
-// Text returns the value of a member that is a string.
+// Text returns the value of a string member.
 func (o *Object) Text(name string) (string, bool) {
 	v, _ := o.Get(name)
 	s, ok := v.(string)

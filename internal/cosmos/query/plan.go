@@ -25,7 +25,7 @@ type Plan struct {
 	Rewritten string
 }
 
-// Plan returns the plan of the query.
+// Plan returns the query plan.
 func (q *Query) Plan() Plan {
 	p := Plan{Counts: q.count, Value: q.value, Top: -1, Offset: -1, Limit: -1}
 	switch {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// throttleRetries limits the retries of a throttled request.
+	// throttleRetries limits how often a throttled request is retried.
 	throttleRetries = 7
 	// creditInterval paces requests at half of the 1,000 credits per second that a Standard
 	// namespace shares among all clients. Each peeked or locked message costs one credit.

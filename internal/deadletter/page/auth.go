@@ -34,7 +34,7 @@ type User struct {
 	Operator bool
 }
 
-// An Authenticator identifies the user of a request, or returns an error to deny access.
+// An Authenticator identifies the user making a request, or returns an error to deny access.
 type Authenticator func(*http.Request) (User, error)
 
 var errAnonymous = statusError{http.StatusUnauthorized, "You are not signed in."}
@@ -107,7 +107,7 @@ func principalOf(h http.Header) (User, error) {
 
 const (
 	probeTimeout = 5 * time.Second
-	// probeInterval is how long the result of a probe is reused.
+	// probeInterval is how long a probe result is cached.
 	probeInterval = 10 * time.Second
 )
 

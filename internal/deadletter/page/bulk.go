@@ -62,7 +62,7 @@ func (s *source) job(w http.ResponseWriter, r *http.Request, j job) error {
 	return s.show(w, r, name, "Plan "+j.ID, j)
 }
 
-// planFile serves the plan in the format of the apply command.
+// planFile serves the plan in the format that the apply command reads.
 func (s *source) planFile(w http.ResponseWriter, _ *http.Request, j job) error {
 	attach(w, "application/x-ndjson", "plan-"+j.ID+".jsonl")
 	_ = j.Plan.Write(w) // the client may have disconnected

@@ -54,7 +54,7 @@ const maxActor = 200
 
 type userKey struct{}
 
-// userOf returns the user of a request, or false if the request has no read access.
+// userOf returns the requesting user, or false if the request has no read access.
 func userOf(r *http.Request) (User, bool) {
 	user, ok := r.Context().Value(userKey{}).(User)
 	return user, ok

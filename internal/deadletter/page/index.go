@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// minScanInterval is how long the result of a scan is shown before the queue is scanned again.
+	// minScanInterval is how long a scan result is shown before the queue is scanned again.
 	minScanInterval = 10 * time.Second
 	// scanRestFactor stretches that interval for slow scans, so an open page does not keep the
 	// broker busy.
@@ -25,7 +25,7 @@ const (
 	verdictMaxAge = time.Minute
 	refreshBudget = 100
 
-	// maxIndexed limits the memory of the index.
+	// maxIndexed limits the index's memory use.
 	maxIndexed = 200_000
 )
 
@@ -63,7 +63,7 @@ func (x *index) put(item deadletter.Item, s deadletter.Settings) bool {
 	return true
 }
 
-// cached returns the entry of a dead letter if it has a usable verdict.
+// cached returns a dead letter's entry if it has a usable verdict.
 func (x *index) cached(l *deadletter.DeadLetter) (indexEntry, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -84,7 +84,7 @@ func (x *index) acted(out deadletter.Outcome) {
 	x.keyChanged(documentID)
 }
 
-// keyChanged makes the next scan recompute the verdicts of a key.
+// keyChanged makes the next scan recompute the verdicts for a key.
 func (x *index) keyChanged(documentID string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -200,7 +200,7 @@ func (s *source) scan(recompute map[int64]bool) {
 		})
 	}
 
-	// The first scan is slow because of the store, which says nothing about the later ones.
+	// The first scan is slow because of the store, so it does not predict later scans.
 	rest := minScanInterval
 	if !x.scannedAt.IsZero() {
 		rest = max(rest, scanRestFactor*time.Since(began))

@@ -21,7 +21,7 @@ type listPage struct {
 	Selection selection
 	Overview  overview
 	Rows      []listRow
-	// Next is the query of the next page, if there is one.
+	// Next is the URL query for the next page, if there is one.
 	Next string
 	// Short is true if the search stopped before it filled the page.
 	Short bool

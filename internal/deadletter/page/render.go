@@ -51,7 +51,7 @@ func (f frame) In(s *source) frame {
 	return f
 }
 
-// Base returns the prefix of the current source's paths.
+// Base returns the current source's path prefix.
 func (f frame) Base() string { return f.Source.Base }
 
 func parseTemplates() (map[string]*template.Template, error) {

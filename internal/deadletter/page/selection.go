@@ -96,13 +96,13 @@ func (s selection) With(pairs ...string) string {
 // maxBack limits the length of a URL. Before that many pages, Previous leads to the first page.
 const maxBack = 100
 
-// Next returns the query of the following page, which starts at a sequence number.
+// Next returns the URL query for the next page, which starts at a sequence number.
 func (s selection) Next(from int64) string {
 	back := strings.Fields(s["back"] + " " + s["from"])
 	return s.With("from", strconv.FormatInt(from, 10), "back", strings.Join(back[max(0, len(back)-maxBack):], " "))
 }
 
-// Previous returns the query of the preceding page.
+// Previous returns the URL query for the previous page.
 func (s selection) Previous() string {
 	back := strings.Fields(s["back"])
 	if len(back) == 0 {

@@ -54,7 +54,7 @@ type Source struct {
 	Outbox Outbox
 	// Retry, if set, makes a deferred message due now.
 	Retry func(ctx context.Context, sequence int64) error
-	// Partition converts what a user types to a partition key value. It is required if
+	// Partition converts user input to a partition key value. It is required if
 	// [deadletter.Settings.NeedsPartition] is true.
 	Partition func(value string) (string, error)
 	// Explain, if set, adds advice to an error.
@@ -82,7 +82,7 @@ type Server struct {
 type source struct {
 	*Server
 	Source
-	// Base is the prefix of the source's paths. It is empty if there is only one source.
+	// Base is the source's path prefix. It is empty if there is only one source.
 	Base string
 
 	index    index
@@ -244,7 +244,7 @@ func setHeaders(h http.Header) {
 			"form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
-	// With no-referrer, browsers would omit the Origin of a form, which the guard checks.
+	// With no-referrer, browsers would omit a form's Origin header, which the guard checks.
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")

@@ -11,7 +11,7 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// A Code names the kind of a section.
+// A Code identifies a section type.
 type Code byte
 
 // The sections of a message, in wire order.
@@ -37,7 +37,7 @@ func (c Code) String() string {
 // A Section is one section of an encoded message.
 type Section struct {
 	Code Code
-	// Encoded is the whole section, and Content its value. Both share the bytes of the message.
+	// Encoded is the whole section, and Content its value. Both alias the message's bytes.
 	Encoded, Content []byte
 }
 

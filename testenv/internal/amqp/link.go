@@ -46,16 +46,16 @@ func newLink(s *Session, a *Attach) *Link {
 	return l
 }
 
-// Session returns the session of the link.
+// Session returns the link's session.
 func (l *Link) Session() *Session { return l.session }
 
-// Conn returns the connection of the link.
+// Conn returns the link's connection.
 func (l *Link) Conn() *Conn { return l.session.conn }
 
 // Attach returns the peer's attach frame.
 func (l *Link) Attach() Attach { return l.attach }
 
-// Name returns the name of the link.
+// Name returns the link name.
 func (l *Link) Name() string { return l.attach.Name }
 
 // PeerReceives reports whether the peer is the receiver of this link.

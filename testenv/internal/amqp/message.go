@@ -2,7 +2,7 @@ package amqp
 
 import "time"
 
-// The descriptors of the sections of a message (amqp-core-messaging section 3.2).
+// Message section descriptors (amqp-core-messaging section 3.2).
 const (
 	descHeader                = 0x70
 	descDeliveryAnnotations   = 0x71

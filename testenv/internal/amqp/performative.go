@@ -2,7 +2,7 @@ package amqp
 
 import "time"
 
-// The descriptors of the frame bodies.
+// Frame body descriptors.
 const (
 	descOpen           = 0x10
 	descBegin          = 0x11
@@ -19,7 +19,7 @@ const (
 	descSASLOutcome    = 0x44
 )
 
-// A Body is the body of a frame: one of the performatives, or of the SASL frames.
+// A Body is a frame body: a performative or a SASL frame.
 type Body interface {
 	// append appends the encoding of the body, without a transfer's payload.
 	append(dst []byte) []byte
@@ -109,7 +109,7 @@ type End struct{ Error *Error }
 // Close ends a connection.
 type Close struct{ Error *Error }
 
-// SASLMechanisms announces the mechanisms of a server.
+// SASLMechanisms announces the mechanisms that a server supports.
 type SASLMechanisms struct{ Mechanisms []Symbol }
 
 // SASLInit chooses a mechanism.

@@ -154,7 +154,7 @@ func DecodeHeader(section []byte) (Header, error) {
 	return h, f.close()
 }
 
-// openSection opens the list of a section; it returns nil for a section that is not there.
+// openSection opens a section's list, or returns nil if the section is absent.
 func openSection(section []byte) (*compositeReader, error) {
 	if section == nil {
 		return nil, nil

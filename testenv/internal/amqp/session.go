@@ -165,7 +165,7 @@ func (s *Session) onFlow(f *Flow) error {
 	return nil
 }
 
-// flowLocked sends the windows of the session, and the credit of a link.
+// flowLocked sends the session windows and a link's credit.
 func (s *Session) flowLocked(l *Link) {
 	next := s.nextIncoming
 	f := &Flow{
@@ -215,7 +215,7 @@ func (s *Session) onTransfer(t *Transfer) error {
 
 // A Decision is the peer's disposition of one delivery.
 type Decision struct {
-	// Link is the link of the delivery, or nil when no such delivery is known.
+	// Link is the delivery's link, or nil when no such delivery is known.
 	Link *Link
 	ID   uint32
 	Tag  []byte

@@ -10,7 +10,7 @@ const (
 	descTransactional uint64 = 0x34
 )
 
-// A State is the state of a delivery: [Received], [Accepted], [Rejected], [Released], [Modified] or
+// A State is a delivery state: [Received], [Accepted], [Rejected], [Released], [Modified] or
 // [Transactional].
 type State interface {
 	append(dst []byte) []byte

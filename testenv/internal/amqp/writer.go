@@ -55,7 +55,7 @@ func (c *Conn) swapBuffer(empty []byte) []byte {
 	return out
 }
 
-// flush sends what is left within the grace period and closes the net.Conn, which also ends the
+// flush sends pending data within the grace period and closes the net.Conn, which also ends the
 // reader.
 func (c *Conn) flush(buf []byte) {
 	buf = c.swapBuffer(buf)

@@ -395,7 +395,7 @@ type Change struct {
 	Lasted time.Duration
 }
 
-// A State is one of the states of a [Breaker].
+// A State is a [Breaker] state.
 type State int
 
 // The states.

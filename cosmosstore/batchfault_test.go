@@ -303,8 +303,8 @@ func TestBatch_AcceptsWithinLimits(t *testing.T) {
 		require.True(e.t, e.commit(commit("127-levels", string(nested(127)))).Created)
 		require.True(e.t, e.commit(commit("near-2-MB", `{"a":"`+strings.Repeat("x", 2<<20-2048)+`"}`)).Created)
 		half := strings.Repeat("y", 1<<20-2048)
-		require.True(e.t, e.commit(commit("near-2-MB-batch", `{"a":"`+half+`"}`,
-			worker.Document{Name: "b", Type: "line", Content: []byte(`{"a":"` + half + `"}`)})).Created)
+		large := worker.Document{Name: "b", Type: "line", Content: []byte(`{"a":"` + half + `"}`)}
+		require.True(e.t, e.commit(commit("near-2-MB-batch", `{"a":"`+half+`"}`, large)).Created)
 	})
 }
 

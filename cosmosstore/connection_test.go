@@ -247,11 +247,9 @@ func TestReady_WaitsForContainer(t *testing.T) {
 	inBubble(t, setup{container: func(s *cosmosdb.ContainerSpec) { s.ID = "" }}, func(e *env) {
 		m := requireAs[*worker.MisconfiguredError](e.t, e.store.Ready(e.ctx()))
 		require.Contains(e.t, m.Fix, "Create the database and the container")
-		require.NoError(
-			e.t,
-			e.account.CreateContainer(database,
-				cosmosdb.ContainerSpec{ID: container, PartitionKey: []string{"/pk"}, DefaultTTL: -1}),
-		)
+
+		spec := cosmosdb.ContainerSpec{ID: container, PartitionKey: []string{"/pk"}, DefaultTTL: -1}
+		require.NoError(e.t, e.account.CreateContainer(database, spec))
 		require.NoError(e.t, e.store.Ready(e.ctx()))
 		require.True(e.t, e.commit(commit("1", `{}`)).Created)
 	})

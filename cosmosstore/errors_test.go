@@ -236,15 +236,11 @@ func TestParts_LookupIsBounded(t *testing.T) {
 		for i := range 10_000 {
 			names += fmt.Sprintf(`,"line-%d"`, i+1)
 		}
-		require.NoError(
-			e.t,
-			e.account.Seed(
-				database,
-				container,
-				fmt.Sprintf(`{"id":"1","pk":"1","type":"order","order":%s,"request":{"version":1,"key":"1",
-			"hash":%q,"parameters":{"v":1,"alg":"sha256","form":"json"},"parts":[%s]}}`, body, c.Fingerprint.Hash, names),
-			),
-		)
+		stored := fmt.Sprintf(`{"id":"1","pk":"1","type":"order","order":%s,"request":{"version":1,"key":"1",
+			"hash":%q,"parameters":{"v":1,"alg":"sha256","form":"json"},"parts":[%s]}}`,
+			body, c.Fingerprint.Hash, names)
+		require.NoError(e.t, e.account.Seed(database, container, stored))
+
 		o := e.commit(c)
 		require.Equal(e.t, worker.Incomplete, judge(c, o, body))
 		require.Less(e.t, o.Calls, 300)

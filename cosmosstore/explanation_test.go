@@ -29,7 +29,8 @@ var explanations = []struct {
 		"client VNET through private endpoint", "firewall", 403},
 	{
 		"firewall or token",
-		`Message: {"Errors":["Request is blocked. Please check your authorization token and Cosmos DB account firewall settings. Learn more: https:\/\/aka.ms\/x"]}`,
+		`Message: {"Errors":["Request is blocked. Please check your authorization token ` +
+			`and Cosmos DB account firewall settings. Learn more: https:\/\/aka.ms\/x"]}`,
 		"check your authorization token and Cosmos DB account firewall settings",
 		"firewall",
 		403,
@@ -41,7 +42,10 @@ var explanations = []struct {
 		"action [Microsoft.DocumentDB/databaseAccounts/readMetadata]", "role", 403},
 	{
 		"a missing action in JSON",
-		`Message: {"Errors":["Request is blocked because principal [0cd8f3af-37e3-49cb-9bea-b84a6dc67f50] does not have the required RBAC permissions to perform action [Microsoft.DocumentDB\/databaseAccounts\/sqlDatabases\/containers\/items\/create] with OperationType [0] and ResourceType [2] on resource [dbs\/shop\/colls\/orders\/docs\/secret-id]."]}`,
+		`Message: {"Errors":["Request is blocked because principal [0cd8f3af-37e3-49cb-9bea-b84a6dc67f50] ` +
+			`does not have the required RBAC permissions to perform action ` +
+			`[Microsoft.DocumentDB\/databaseAccounts\/sqlDatabases\/containers\/items\/create] ` +
+			`with OperationType [0] and ResourceType [2] on resource [dbs\/shop\/colls\/orders\/docs\/secret-id]."]}`,
 		"action [Microsoft.DocumentDB/databaseAccounts/sqlDatabases/containers/items/create]",
 		"role",
 		403,

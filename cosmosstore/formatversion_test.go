@@ -39,16 +39,12 @@ func TestRecord_UnknownFormat(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
 				c := commit("x-1", body)
-				require.NoError(
-					e.t,
-					e.account.Seed(
-						database,
-						container,
-						fmt.Sprintf(`{"id":"x-1","pk":"x-1","type":"order","order":%s,"request":{%s
-					"key":"x-1","attempt":%q,"hash":%q,"parameters":{"v":1,"alg":"sha256","form":"json"},"parts":["line-1"]}}`,
-							body, tt.members, c.Attempt, c.Fingerprint.Hash),
-					),
-				)
+				stored := fmt.Sprintf(`{"id":"x-1","pk":"x-1","type":"order","order":%s,"request":{%s
+					"key":"x-1","attempt":%q,"hash":%q,
+					"parameters":{"v":1,"alg":"sha256","form":"json"},"parts":["line-1"]}}`,
+					body, tt.members, c.Attempt, c.Fingerprint.Hash)
+				require.NoError(e.t, e.account.Seed(database, container, stored))
+
 				o := e.commit(c)
 				require.NotNil(e.t, o.Existing)
 				require.Equal(e.t, tt.want, o.Existing.Unknown)

@@ -55,35 +55,14 @@ func TestJournal_NewestFirst(t *testing.T) {
 
 				require.Equal(t, want, all(t, l.Entries(e.ctx(), cosmosstore.JournalQuery{From: from})))
 				require.Equal(t, want[:2], all(t, l.Entries(e.ctx(), cosmosstore.JournalQuery{From: from, Most: 2})))
-				require.Equal(
-					t,
-					want[2:3],
-					all(t,
-						l.Entries(e.ctx(), cosmosstore.JournalQuery{From: from, Equal: map[string]any{"sequence": 3}})),
-				)
-				require.Equal(
-					t,
-					want[2:3],
-					all(
-						t,
-						l.Entries(
-							e.ctx(),
-							cosmosstore.JournalQuery{
-								From:  from,
-								Equal: map[string]any{"messageId": "m3", "plan": "p1", "state": "done"},
-							},
-						),
-					),
-				)
 				require.Equal(t, want[:1], all(t, l.Entries(e.ctx(), cosmosstore.JournalQuery{From: want[0].At})))
-				require.Empty(
-					t,
-					all(
-						t,
-						l.Entries(e.ctx(),
-							cosmosstore.JournalQuery{From: from, Equal: map[string]any{"state": "sent"}}),
-					),
-				)
+
+				matching := func(equal map[string]any) []cosmosstore.JournalEntry {
+					return all(t, l.Entries(e.ctx(), cosmosstore.JournalQuery{From: from, Equal: equal}))
+				}
+				require.Equal(t, want[2:3], matching(map[string]any{"sequence": 3}))
+				require.Equal(t, want[2:3], matching(map[string]any{"messageId": "m3", "plan": "p1", "state": "done"}))
+				require.Empty(t, matching(map[string]any{"state": "sent"}))
 			})
 		})
 	}

@@ -49,17 +49,12 @@ func TestPartID_WithinLimit(t *testing.T) {
 
 // FuzzParseRecord checks that decoding never panics or invents a fingerprint.
 func FuzzParseRecord(f *testing.F) {
-	f.Add(
-		[]byte(
-			`{"id":"1","type":"order","order":{"a":12345678901234567000},"exactNumbers":{"/a":"12345678901234567890"},
-		"request":{"key":"1","hash":"00","parameters":{"v":1,"alg":"sha256","form":"json"},"parts":["a"],"partTTLs":{"a":1},"sequenceNumber":"7"}}`,
-		),
-	)
-	f.Add(
-		[]byte(
-			`{"id":"1","type":"request","request":{"hash":1,"parameters":[],"parts":{},"sequenceNumber":1e99,"enqueuedAt":"x"}}`,
-		),
-	)
+	f.Add([]byte(`{"id":"1","type":"order","order":{"a":12345678901234567000},
+		"exactNumbers":{"/a":"12345678901234567890"},
+		"request":{"key":"1","hash":"00","parameters":{"v":1,"alg":"sha256","form":"json"},
+		"parts":["a"],"partTTLs":{"a":1},"sequenceNumber":"7"}}`))
+	f.Add([]byte(`{"id":"1","type":"request",
+		"request":{"hash":1,"parameters":[],"parts":{},"sequenceNumber":1e99,"enqueuedAt":"x"}}`))
 	f.Add([]byte(`{"id":"1","type":"id","_ts":1}`))
 	f.Add([]byte(`[]`))
 	f.Fuzz(func(t *testing.T, body []byte) {

@@ -138,7 +138,8 @@ func encodeResult(name string, value any) ([]byte, error) {
 		err = fmt.Errorf("it has %d bytes, and the limit is %d", len(result), MaxOutcome)
 	}
 	if err != nil { // a retry would repeat the call and fail again
-		return nil, &unresolvedError{fmt.Sprintf("Step %q succeeded, but its result cannot be recorded: %v.", name, err)}
+		detail := fmt.Sprintf("Step %q succeeded, but its result cannot be recorded: %v.", name, err)
+		return nil, &unresolvedError{detail}
 	}
 	return result, nil
 }

@@ -288,8 +288,9 @@ func TestDecode(t *testing.T) {
 		{"envelope with EmptyText record", data(envelope("string", "\xa9")), body.Options{}, reason.EmptyBody},
 		{"envelope without content", data(envelope("string", "\x01")), body.Options{}, reason.EmptyBody},
 		{
-			"envelope around gzip", withProperty(data(envelope("base64Binary", record8(0x9f, gz))), "Content-Encoding",
-				"gzip"), body.Options{}, text,
+			"envelope around gzip",
+			withProperty(data(envelope("base64Binary", record8(0x9f, gz))), "Content-Encoding", "gzip"),
+			body.Options{}, text,
 		},
 		{
 			"envelope within gzip",

@@ -17,7 +17,8 @@ func TestParse_ReadsAllForms(t *testing.T) {
 	}{
 		{
 			"from the portal",
-			"Endpoint=sb://shop.servicebus.windows.net/;SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0=;EntityPath=orders",
+			"Endpoint=sb://shop.servicebus.windows.net/;SharedAccessKeyName=k;" +
+				"SharedAccessKey=c2VjcmV0=;EntityPath=orders",
 			connstring.ConnectionString{
 				Host:       "shop.servicebus.windows.net",
 				KeyName:    "k",

@@ -276,10 +276,10 @@ func (r *run) await(ctx context.Context, lastAcquired time.Time) bool {
 		return true
 	}
 
+	const detail = "Another review, or one that was killed, has locked the dead letter. " +
+		"Try again when its lock has expired."
 	for _, n := range held {
-		r.report(r.steps[n].outcome().with(Locked,
-			"Another review, or one that was killed, has locked the dead letter. Try again when its lock has expired."),
-		)
+		r.report(r.steps[n].outcome().with(Locked, detail))
 	}
 
 	return false

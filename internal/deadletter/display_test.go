@@ -30,8 +30,8 @@ func TestValue_UsesAMQPTypeNames(t *testing.T) {
 	}
 
 	for limit, want := range map[int]string{1: "a", 2: "a", 3: "aé", 4: "aé"} {
-		require.Equal(t, want, deadletter.BodyOf(&amqp.Message{Data: [][]byte{[]byte("aéb")[:3], []byte("é")}},
-			limit).Text, "truncation inside a character")
+		m := &amqp.Message{Data: [][]byte{[]byte("aéb")[:3], []byte("é")}}
+		require.Equal(t, want, deadletter.BodyOf(m, limit).Text, "truncation inside a character")
 	}
 
 	require.True(t, deadletter.BodyOf(&amqp.Message{Data: [][]byte{{0x1f, 0x8b, 8, 0, 0}}}, 4).Binary)

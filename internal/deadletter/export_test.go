@@ -23,9 +23,8 @@ func TestExport_RoundTrips(t *testing.T) {
 	withoutCount := full()
 	withoutCount.Header.DeliveryCount = 0
 	withoutCount.DeliveryAnnotations = nil
-	symbol := odd(t,
-		append(encode(t, &amqp.Message{ApplicationProperties: map[string]any{"s": amqp.Symbol("abc"), "t": "abc"}}), 0,
-			0x53, 0x77, 0xA3, 1, 'v'))
+	properties := encode(t, &amqp.Message{ApplicationProperties: map[string]any{"s": amqp.Symbol("abc"), "t": "abc"}})
+	symbol := odd(t, append(properties, 0, 0x53, 0x77, 0xA3, 1, 'v'))
 	decimal := append([]byte{0, 0x53, 0x74, 0xC1, 21, 2, 0xA1, 1, 'd', 0x94}, make([]byte, 16)...)
 	for name, tt := range map[string]struct {
 		encoded  []byte

@@ -85,8 +85,8 @@ func TestList_HoldsOneLargeMessageAtATime(t *testing.T) {
 	broker := singlePeeks{generatingBroker{messages: 4, body: make([]byte, 10_000_000)}, new(atomic.Int64)}
 
 	listed := 0
-	for item, err := range deadletter.NewReviewer(broker, p, nil, deadletter.Settings{}).List(t.Context(),
-		deadletter.Filter{}) {
+	reviewer := deadletter.NewReviewer(broker, p, nil, deadletter.Settings{})
+	for item, err := range reviewer.List(t.Context(), deadletter.Filter{}) {
 		require.NoError(t, err)
 		require.LessOrEqual(t, broker.last.Load(), item.DeadLetter.Sequence)
 

@@ -46,9 +46,8 @@ func TestResolve_SettlesExpiredClaim(t *testing.T) {
 		next := inDoubt
 		w.claims(t, &next)
 		for _, id := range []string{"done", "not-done"} {
-			require.Equal(t, worker.CauseClaimExpired,
-				w.pipeline.Process(t.Context(),
-					deadletter.Parse(encode(t, message(id, `{"amount":40}`))).Received()).Cause)
+			m := deadletter.Parse(encode(t, message(id, `{"amount":40}`))).Received()
+			require.Equal(t, worker.CauseClaimExpired, w.pipeline.Process(t.Context(), m).Cause)
 		}
 
 		done := w.deadLetter("ClaimExpired", message("done", `{"amount":40}`))

@@ -131,9 +131,10 @@ func TestResubmit_RejectedIfCopyWouldBeLost(t *testing.T) {
 				return
 			}
 			require.Contains(t, o.Refused, tt.refused)
-			require.Empty(t, deadletter.OfferOf(deadletter.Reprocess, tt.message,
-				deadletter.Verdict{Kind: deadletter.NeverApplied}, tt.s, tt.c, noon).Refused,
-				"reprocessing is always allowed")
+
+			neverApplied := deadletter.Verdict{Kind: deadletter.NeverApplied}
+			o = deadletter.OfferOf(deadletter.Reprocess, tt.message, neverApplied, tt.s, tt.c, noon)
+			require.Empty(t, o.Refused, "reprocessing is always allowed")
 		})
 	}
 }

@@ -142,9 +142,8 @@ func TestDecide_Kinds(t *testing.T) {
 			require.Equal(t, tt.want, got.Kind)
 			require.NotEmpty(t, got.Meaning())
 
-			for _, o := range deadletter.Offers(tt.message, got,
-				deadletter.Settings{Duplicates: deadletter.DuplicateDetection{Known: true}}, deadletter.Choice{},
-				noon) {
+			settings := deadletter.Settings{Duplicates: deadletter.DuplicateDetection{Known: true}}
+			for _, o := range deadletter.Offers(tt.message, got, settings, deadletter.Choice{}, noon) {
 				require.NotEmpty(t, o.Label)
 				require.NotEmpty(t, o.Sentence)
 			}

@@ -250,7 +250,8 @@ func (s *scenario) faults() []fault.Choice {
 	}
 
 	if s.brokerFaults {
-		for _, op := range []string{history.Complete, history.Abandon, history.DeadLetter, history.Defer, history.Send} {
+		ops := []string{history.Complete, history.Abandon, history.DeadLetter, history.Defer, history.Send}
+		for _, op := range ops {
 			add(op, fault.Before, 0.03, fault.DropReply())
 			add(op, fault.Before, 0.03, fault.Reject("com.microsoft:server-busy"))
 			add(op, fault.After, 0.03, fault.DropReply())

@@ -222,7 +222,8 @@ func (w *world) idle() bool {
 
 	unsent := func(d cosmosdb.Document) bool { return strings.Contains(d.Body, `"unsent":true`) }
 
-	return counts.Total() == counts.DeadLettered && !slices.ContainsFunc(w.account.Documents(database, container), unsent)
+	return counts.Total() == counts.DeadLettered &&
+		!slices.ContainsFunc(w.account.Documents(database, container), unsent)
 }
 
 func (w *world) close() {

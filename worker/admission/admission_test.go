@@ -190,8 +190,8 @@ func TestKey_ToleratesUnreadableBody(t *testing.T) {
 	_, refusal = newAdmitter(t, admission.Config{Partition: partition}).Admit(m)
 	require.Equal(t, reason.NotJSON, refusal.Reason, "the body error takes precedence over the missing partition")
 
-	key, _, refusal = newAdmitter(t, admission.Config{KeySource: admission.FromBody("/id")}).Key(simple("x",
-		`{"id":"7"}`))
+	byBody := newAdmitter(t, admission.Config{KeySource: admission.FromBody("/id")})
+	key, _, refusal = byBody.Key(simple("x", `{"id":"7"}`))
 	require.Nil(t, refusal)
 	require.Equal(t, identity.Text("7"), key)
 }

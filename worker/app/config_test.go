@@ -18,8 +18,9 @@ import (
 const (
 	namespaceEnv   = "SERVICEBUS_NAMESPACE_FQDN=shop.servicebus.windows.net"
 	endpointEnv    = "COSMOS_ENDPOINT=https://shop.documents.azure.com"
-	emulatorString = "Endpoint=sb://127.0.0.1:5672;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true"
-	azureString    = "Endpoint=sb://shop.servicebus.windows.net;SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0"
+	emulatorString = "Endpoint=sb://127.0.0.1:5672;SharedAccessKeyName=RootManageSharedAccessKey;" +
+		"SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true"
+	azureString = "Endpoint=sb://shop.servicebus.windows.net;SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0"
 )
 
 func loadConfig(t *testing.T, environ []string, args ...string) (config, error) {
@@ -254,13 +255,13 @@ func TestConfig_FieldErrorsNameTheirVariable(t *testing.T) {
 		Admission: admission.Config{Consumer: " x", Form: "bytes", Ignore: []string{"/a"}, Only: []string{"b", "/a/b"}},
 	}
 
-	faults := faultsByVariable(errors.Join(wrong.Validate(),
-		cosmosstore.Options{
-			Key:            "x",
-			Database:       "a/b",
-			InboxRecordTTL: -1,
-			Lifetime:       cosmosstore.Lifetime{Lock: -1},
-		}.Validate()))
+	wrongStore := cosmosstore.Options{
+		Key:            "x",
+		Database:       "a/b",
+		InboxRecordTTL: -1,
+		Lifetime:       cosmosstore.Lifetime{Lock: -1},
+	}
+	faults := faultsByVariable(errors.Join(wrong.Validate(), wrongStore.Validate()))
 
 	require.Greater(t, len(faults), 20)
 	for _, f := range faults {
@@ -287,8 +288,8 @@ func TestConfig_ReportsCredentialErrors(t *testing.T) {
 
 func TestConfig_AcceptsShortDurations(t *testing.T) {
 	t.Parallel()
-	_, err := loadConfig(t, []string{namespaceEnv, endpointEnv,
-		"WORKER_LOCK_DURATION=5s", "WORKER_HANDLER_TIMEOUT=1s"})
+	_, err := loadConfig(t,
+		[]string{namespaceEnv, endpointEnv, "WORKER_LOCK_DURATION=5s", "WORKER_HANDLER_TIMEOUT=1s"})
 	require.NoError(t, err)
 }
 

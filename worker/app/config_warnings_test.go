@@ -41,9 +41,13 @@ func TestSettings_WarnOfLikelyMistakes(t *testing.T) {
 
 func TestSettings_AcceptCommonSpellings(t *testing.T) {
 	t.Parallel()
-	c, err := loadConfig(t, withEmulator("WORKER_LOG_LEVEL=WARN", "WORKER_HEALTH_ADDRESS=OFF",
+	c, err := loadConfig(t, withEmulator(
+		"WORKER_LOG_LEVEL=WARN",
+		"WORKER_HEALTH_ADDRESS=OFF",
 		"WORKER_LOOK_FIRST=Always",
-		"WORKER_MESSAGE_TTL=P10675199DT2H48M5.4775807S", "SERVICEBUS_CONNECTION_STRING="+emulatorString+"\r"))
+		"WORKER_MESSAGE_TTL=P10675199DT2H48M5.4775807S",
+		"SERVICEBUS_CONNECTION_STRING="+emulatorString+"\r",
+	))
 	require.NoError(t, err)
 	require.Equal(t, slog.LevelWarn, c.logLevel)
 	require.Equal(t, healthOff, c.healthAddress)

@@ -63,11 +63,8 @@ func (t *task) execute(c *cobra.Command, sys system) error {
 
 		t.Command.NoArchive = t.archive.none
 		if !t.archive.none {
-			t.archive.name = cmp.Or(
-				t.archive.name,
-				fmt.Sprintf("discarded-%s-%s.jsonl", r.config.program.Name,
-					time.Now().UTC().Format("20060102T150405.000")),
-			)
+			stamp := time.Now().UTC().Format("20060102T150405.000")
+			t.archive.name = cmp.Or(t.archive.name, fmt.Sprintf("discarded-%s-%s.jsonl", r.config.program.Name, stamp))
 			t.Command.Archive = t.archive.keep
 		}
 

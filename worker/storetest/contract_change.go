@@ -48,13 +48,9 @@ func (f *fixture) requireNotCommitted(c worker.Commit) {
 func changesOnce(f *fixture) {
 	f.applies("first", "p", worker.Upsert("order", []byte(`{"status":"NEW","paid":1,"log":[]}`)))
 	for range 2 {
-		c, rehash := f.change(
-			"pay",
-			"p",
-			worker.Upsert("beside", []byte(`{}`)),
-			worker.Patch("order", worker.Set("/status", "PAID"), worker.Increment("/paid", 40),
-				worker.Add("/log/-", "paid")),
-		)
+		pay := worker.Patch("order",
+			worker.Set("/status", "PAID"), worker.Increment("/paid", 40), worker.Add("/log/-", "paid"))
+		c, rehash := f.change("pay", "p", worker.Upsert("beside", []byte(`{}`)), pay)
 		c.Outcome = []byte(`{"status":"PAID","ledger":12345678901234567890}`)
 		f.judge(c, rehash)
 		r := f.find(c)

@@ -155,7 +155,8 @@ func crashPoints() []point {
 	rule := func(name, op, key string) []point {
 		return []point{
 			{"before-" + name, func(env *apptest.Env, _ *fakeProvider, id string, kill func()) {
-				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(1).Before(fault.Action{Kind: fault.Drop, Do: kill}))
+				crash := fault.Action{Kind: fault.Drop, Do: kill}
+				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(1).Before(crash))
 			}},
 			{"after-" + name, func(env *apptest.Env, _ *fakeProvider, id string, kill func()) {
 				env.Services.Faults.Add(fault.On(op).Key(id + key).Nth(1).After(fault.Call(kill)))

@@ -334,9 +334,10 @@ func TestCall_DoesNotRetryRejection(t *testing.T) {
 	t.Run("a wrong key", func(t *testing.T) {
 		inBubble(t, nil, func(t *testing.T, w *fixture) {
 			b := w.open(amqpbroker.Options{
-				ConnectionString: "Endpoint=sb://embedded.test;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=wrong;UseDevelopmentEmulator=true",
-				Queue:            "orders",
-				Dial:             w.Dial,
+				ConnectionString: "Endpoint=sb://embedded.test;SharedAccessKeyName=RootManageSharedAccessKey;" +
+					"SharedAccessKey=wrong;UseDevelopmentEmulator=true",
+				Queue: "orders",
+				Dial:  w.Dial,
 			})
 			_, err := b.Peek(t.Context(), 1, 1)
 			var refused *amqpbroker.StatusError

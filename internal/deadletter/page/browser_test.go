@@ -466,7 +466,10 @@ func (b *browser) contrast() {
 			.map(v => v <= .03928 ? v / 12.92 : ((v + .055) / 1.055) ** 2.4)
 			.reduce((sum, v, i) => sum + v * [.2126, .7152, .0722][i], 0);
 		const ground = e => {
-			for (; e; e = e.parentElement) { const c = rgba(getComputedStyle(e).backgroundColor); if (c[3] === 255) return c; }
+			for (; e; e = e.parentElement) {
+				const c = rgba(getComputedStyle(e).backgroundColor);
+				if (c[3] === 255) return c;
+			}
 			return [255, 255, 255, 255];
 		};
 		const out = [];

@@ -225,8 +225,10 @@ func (s *source) offerWithFields(action deadletter.Action, p messagePage) offer 
 	ttl := deadletter.TTL(time.Hour)
 
 	for _, c := range []deadletter.Choice{
-		{}, {NewTTL: ttl}, {UnknownProgram: true}, {NewTTL: ttl,
-			UnknownProgram: true},
+		{},
+		{NewTTL: ttl},
+		{UnknownProgram: true},
+		{NewTTL: ttl, UnknownProgram: true},
 	} {
 		c.Restoring = p.Archived
 		o.Offer = deadletter.OfferOf(action, p.Item.DeadLetter, p.Item.Verdict, s.Settings(), c, time.Now())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/orderworker/orderworker/internal/cosmos"
 	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/fingerprint"
@@ -146,7 +147,7 @@ func (l layout) planPatch(p *planned) error {
 
 	var conditions []string
 	if p.Condition != "" {
-		conditions = append(conditions, "("+p.Condition[len(conditionPrefix):]+")")
+		conditions = append(conditions, "("+p.Condition[len(cosmos.ConditionPrefix):]+")")
 	}
 	if v := p.version; v != nil { // brackets allow names that are reserved words
 		at := "c['" + strings.ReplaceAll(v.Path[1:], "/", "']['") + "']"
@@ -154,16 +155,13 @@ func (l layout) planPatch(p *planned) error {
 	}
 	if len(conditions) > 0 {
 		// azcosmos puts the condition between quotes without escaping it.
-		quoted := encoded(conditionPrefix + strings.Join(conditions, " AND "))
+		quoted := encoded(cosmos.ConditionPrefix + strings.Join(conditions, " AND "))
 		p.patch.SetCondition(string(quoted[1 : len(quoted)-1]))
 	}
 
 	p.body = encoded(p.patch)
 	return nil
 }
-
-// conditionPrefix begins every filter predicate, in the letter case that the service accepts.
-const conditionPrefix = "from c where "
 
 // warnOfContentTTL reports an expiry that comes from a change's content. The handler may have
 // copied the member from a message without knowing its meaning.

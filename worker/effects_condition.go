@@ -9,11 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orderworker/orderworker/internal/cosmos"
 	"github.com/orderworker/orderworker/worker/reason"
 )
-
-// conditionPrefix begins every filter predicate of a patch.
-const conditionPrefix = "from c where "
 
 // If makes a patch conditional on a constant predicate, such as "from c where c.status = 'NEW'".
 // Use [Change.Where] for values that come from a message.
@@ -32,7 +30,7 @@ func (c Change) If(predicate string) Change {
 // ConditionFailed, unless the change has [Change.OrReject] or [Change.OrIgnore].
 func (c Change) Where(predicate string, args ...any) Change {
 	if !hasConditionPrefix(predicate) {
-		predicate = conditionPrefix + predicate
+		predicate = cosmos.ConditionPrefix + predicate
 	}
 
 	condition, err := bindParameters(predicate, args)
@@ -117,7 +115,8 @@ func literal(value any) (string, bool) {
 }
 
 func hasConditionPrefix(predicate string) bool {
-	return len(predicate) > len(conditionPrefix) && strings.EqualFold(predicate[:len(conditionPrefix)], conditionPrefix)
+	const n = len(cosmos.ConditionPrefix)
+	return len(predicate) > n && strings.EqualFold(predicate[:n], cosmos.ConditionPrefix)
 }
 
 // checkCondition validates a patch condition.
@@ -128,7 +127,7 @@ func checkCondition(c Change) error {
 	case c.Condition == "":
 		return nil
 	case !hasConditionPrefix(c.Condition):
-		return fmt.Errorf("has a Condition that does not begin with %q and a predicate", conditionPrefix)
+		return fmt.Errorf("has a Condition that does not begin with %q and a predicate", cosmos.ConditionPrefix)
 	case c.bound != nil && c.bound.err != nil:
 		return fmt.Errorf("has a Condition whose parameter %w", c.bound.err)
 	case c.bound == nil && strings.ContainsFunc(c.Condition, needsEscape):

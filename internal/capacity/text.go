@@ -42,13 +42,13 @@ func (p Plan) Write(w io.Writer) error {
 
 	units := ""
 	if p.MessagingUnits > 0 {
-		units = " with " + plural(p.MessagingUnits, "messaging unit")
+		units = " with " + counted(p.MessagingUnits, "messaging unit")
 	}
 
 	fmt.Fprintf(w, "\nPlan: %s, %s in %s%s, autoscale maximum of %s RU/s on %s.\n",
-		plural(p.Replicas, "replica"), plural(p.Queues, "queue"),
-		plural(p.Namespaces, "namespace"), units, number(float64(p.Throughput)),
-		plural(p.Partitions, "physical partition"))
+		counted(p.Replicas, "replica"), counted(p.Queues, "queue"),
+		counted(p.Namespaces, "namespace"), units, number(float64(p.Throughput)),
+		counted(p.Partitions, "physical partition"))
 	fmt.Fprintf(w, "Bottleneck: %s per %s, at %s messages/s.\n",
 		p.First.Resource, noun(p.First.Of), number(p.First.Full))
 	fmt.Fprintf(w, "Scaling from zero takes up to %s s. The backlog peaks at %s messages ",
@@ -78,12 +78,12 @@ func (p Plan) Advice() []string {
 	full := p.StoredGB*l.Hottest > gigabytesPerKey
 	add(p.Queues > 1,
 		"One queue is not enough: shard by key across %s in %s, with up to %s per queue.",
-		plural(p.Queues, "queue"), plural(p.Namespaces, "namespace"), plural(p.Replicas/p.Queues, "replica"))
+		counted(p.Queues, "queue"), counted(p.Namespaces, "namespace"), counted(p.Replicas/p.Queues, "replica"))
 	if l.Tier == Standard && p.Namespaces > 1 {
 		l.Tier = Premium
 		premium := PlanFor(l)
-		add(true, "Or use --tier premium: %s in %s.", plural(premium.MessagingUnits, "messaging unit"),
-			plural(premium.Namespaces, "namespace"))
+		add(true, "Or use --tier premium: %s in %s.", counted(premium.MessagingUnits, "messaging unit"),
+			counted(premium.Namespaces, "namespace"))
 	}
 
 	add(by == "slots" && balanced > l.Slots && p.Replicas > p.Queues,
@@ -95,7 +95,7 @@ func (p Plan) Advice() []string {
 	add(p.Containers > 1,
 		"The default container quota is not enough: shard across %s in separate accounts, or ask "+
 			"Azure support to raise it.",
-		plural(p.Containers, "container"))
+		counted(p.Containers, "container"))
 	add(p.TooHot,
 		"The hottest partition key is too hot at any throughput: choose a finer key with WORKER_PARTITION, or "+
 			"split the entity.")
@@ -153,15 +153,15 @@ func noun(of string) string {
 	return word
 }
 
-// plural formats a count with its noun.
-func plural(n int, word string) string {
+// counted formats a count with thousands separators, followed by its noun.
+func counted(n int, word string) string {
 	return number(float64(n)) + " " + textfmt.Plural(n, word)
 }
 
 // days formats whole days as such, and other durations in Go syntax.
 func days(d time.Duration) string {
 	if n := d / (24 * time.Hour); n > 0 && d%(24*time.Hour) == 0 {
-		return plural(int(n), "day")
+		return counted(int(n), "day")
 	}
 	return d.String()
 }

@@ -20,12 +20,14 @@ import (
 // commit that only read it reads the fence, rereads the document, and validates the fence in its
 // batch. The reread catches every earlier change, and the fence those that race with the batch.
 const (
-	typeFence = "fence"
+	partFence = "fence"
+	// typeFence is one that older replicas and other readers already exclude from their queries.
+	typeFence = storable.TypeInboxRecord
 	// fenceTTL only has to outlast a commit in flight.
 	fenceTTL = time.Hour
 )
 
-func fenceID(id string) string { return hashedID(id, typeFence) }
+func fenceID(id string) string { return hashedID(id, partFence) }
 
 // hashedID returns a reserved document id that is valid whatever name contains.
 func hashedID(name, part string) string {

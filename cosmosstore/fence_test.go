@@ -1,6 +1,8 @@
 package cosmosstore_test
 
 import (
+	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
@@ -8,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/internal/cosmos/jsondoc"
+	"github.com/orderworker/orderworker/internal/cosmos/query"
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
@@ -147,4 +151,21 @@ func TestPatch_TTL(t *testing.T) {
 			require.ErrorContains(e.t, err, "TTL is off")
 		})
 	}
+}
+
+// During a rolling upgrade, the handlers of release 0114cc5 query the same partitions.
+func TestFence_HiddenFromReleasedQueries(t *testing.T) {
+	released, err := query.ParseCondition("FROM c WHERE NOT (CONTAINS(c.id, '~part') AND IS_STRING(c.type) AND " +
+		"c.type IN ('inboxRecord', 'outbox', 'tombstone'))")
+	require.NoError(t, err)
+
+	withExpiringOffer(t, func(e *env) {
+		e.commit(e.afterReading(changes("1", "p", worker.Upsert("offer", []byte(`{}`))), "offer"))
+
+		stored, err := json.Marshal(e.document(fmt.Sprintf("%x~part.fence", sha256.Sum256([]byte("offer")))))
+		require.NoError(e.t, err)
+		fence, err := jsondoc.ParseObject(stored)
+		require.NoError(e.t, err)
+		require.False(e.t, released.Matches(fence, nil))
+	})
 }

@@ -24,7 +24,7 @@ const (
 // excludeInternal excludes the documents that the store keeps in a message's partition. The id is
 // tested too, since another service may use the same type names.
 const excludeInternal = "NOT (CONTAINS(c.id, '~part') AND IS_STRING(c.type) AND " +
-	"c.type IN ('inboxRecord', 'outbox', 'tombstone', 'fence'))"
+	"c.type IN ('inboxRecord', 'outbox', 'tombstone'))"
 
 // Query implements [worker.QueryStore]. It fails if the result exceeds 1,000 documents or 4 MiB.
 func (s *Store) Query(ctx context.Context, partition, predicate string, args []any) (worker.QueryResult, error) {

@@ -106,6 +106,9 @@ func decode(w history.Write) stored {
 	if err := json.Unmarshal(w.Body, &s); err != nil && len(w.Body) > 0 {
 		panic(err)
 	}
+	if strings.HasSuffix(w.ID, "~part.fence") { // stored with the type of an inbox record
+		s.Type = "fence"
+	}
 	if s.Type == "entry" {
 		s.document = s.Entry
 	}

@@ -135,7 +135,9 @@ func checkPatch(c Change, withoutRecord bool) error {
 }
 
 // storeMembers are the document members reserved for the store and Cosmos DB.
-var storeMembers = [...]string{"id", "request", "exactNumbers", "_etag", "_rid", "_self", "_ts", "_attachments"}
+var storeMembers = [...]string{
+	"id", "request", "exactNumbers", "_orderworkerReceipt", "_etag", "_rid", "_self", "_ts", "_attachments",
+}
 
 func checkPatchOperation(o PatchOperation, withoutRecord bool) error {
 	first, _, _ := strings.Cut(strings.TrimPrefix(o.Path, "/"), "/")

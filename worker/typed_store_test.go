@@ -2,12 +2,16 @@ package worker_test
 
 import (
 	"context"
+	"encoding/json"
+	"strconv"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
@@ -62,7 +66,10 @@ func TestSave_KeepsNumbersInsideAndOutsideContentApart(t *testing.T) {
 }
 
 func TestSave_CreatesDocumentWithZeroTTLField(t *testing.T) {
-	onBothStores(t, func(b *bank, s worker.Store) { b.commitTo(s, "1", loadAndIncrement) })
+	onBothStores(t, func(b *bank, s worker.Store) {
+		b.commitTo(s, "1", loadAndIncrement)
+		b.commitTo(s, "2", loadAndIncrement)
+	})
 }
 
 func TestSave_KeepsExpiry(t *testing.T) {
@@ -82,5 +89,32 @@ func TestWithoutRecord_IgnoresEarlierRecord(t *testing.T) {
 	onBothStores(t, func(b *bank, s worker.Store) {
 		b.commitTo(s, "1", booking(1))
 		b.commitTo(s, "1", returning(worker.Apply(setBalance("a", 2)).WithoutRecord(), nil))
+	})
+}
+
+func TestChange_RejectsInvalidStoreMembers(t *testing.T) {
+	invalid := []worker.Change{
+		worker.Patch("a", worker.Set("/_orderworkerReceipt", map[string]bool{"deleted": true})),
+	}
+	for _, ttl := range []string{`0`, `-2`, `1.5`, `2147483648`, `"60"`, `null`} {
+		invalid = append(invalid,
+			worker.Upsert("a", []byte(`{"ttl":`+ttl+`}`)),
+			worker.Patch("a", worker.Set("/ttl", json.RawMessage(ttl))))
+	}
+
+	onBothStores(t, func(b *bank, s worker.Store) {
+		b.commitTo(s, "never", returning(worker.Apply(worker.Upsert("a", []byte(`{"ttl":-1}`))), nil))
+
+		overridden := worker.Upsert("b", []byte(`{"ttl":0}`))
+		overridden.TTL = time.Minute
+		b.commitTo(s, "overridden", returning(worker.Apply(overridden), nil))
+
+		for i, change := range invalid {
+			p, err := worker.NewPipeline(b.config, s, returning(worker.Apply(change), nil))
+			require.NoError(b, err)
+
+			r := p.Process(b.Context(), bankMessage(strconv.Itoa(i), `{}`))
+			assert.Equal(b, reason.InvalidEffects, r.Reason, "change %d: %s", i, r.Detail)
+		}
 	})
 }

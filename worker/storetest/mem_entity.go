@@ -39,17 +39,6 @@ func (m *Mem) newEntityLocked(content []byte, ttl time.Duration) entity {
 	return entity{worker.State{Content: bytes.Clone(content), ETag: m.etagLocked(), ExpiresAt: expiry(lifetime)}}
 }
 
-// withTTL sets a document's ttl member, unless ttl is zero.
-func withTTL(content []byte, ttl time.Duration) []byte {
-	if ttl == 0 {
-		return content
-	}
-
-	set := worker.Set("/"+storable.MemberTTL, int64(ttl/time.Second))
-	content, _ = patched(content, []worker.PatchOperation{set}) // validated by Commit
-	return content
-}
-
 // entityLocked returns the current version of a document.
 func (m *Mem) entityLocked(key entityKey) entity {
 	e, changed := m.entities[key]
@@ -126,7 +115,12 @@ func (m *Mem) changeLocked(c worker.Commit) (changed map[entityKey]entity, stale
 	changed = map[entityKey]entity{}
 	for _, change := range c.Changes {
 		key := entityKey{partition, change.ID}
+		change.Content = withoutZeroTTL(change, c.Reads)
+
 		changed[key], err = m.applyLocked(change, m.entityLocked(key))
+		if err == nil {
+			err = checkTTL(change.ID, changed[key].Content)
+		}
 		if err != nil {
 			return nil, false, err
 		}

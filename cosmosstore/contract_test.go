@@ -54,6 +54,7 @@ func TestContract_InProcess(t *testing.T) {
 					Changes:      !ttl,
 					Transactions: !ttl,
 					Predicates:   !ttl,
+					ClaimFlags:   !ttl,
 					TTLDelay:     time.Second,
 					Remove:       remove,
 				},

@@ -29,10 +29,13 @@ type Options struct {
 	Changes bool
 	// Transactions is true if the store also supports read sets, inserts, versioned deletes, routes
 	// and claim steps. Without them, only the ETags that a handler passes protect its reads.
+	// It also enables the tests of a [worker.GroupStore], if the store is one.
 	Transactions bool
 	// Predicates is true if the store also evaluates Cosmos DB predicates, in patch conditions and
 	// as a [worker.QueryStore], over documents in the format and with the TTLs of cosmosstore.
 	Predicates bool
+	// ClaimFlags is true if the store keeps DeadLettered and OnceOnly of a [worker.ClaimRecord].
+	ClaimFlags bool
 	// Remove deletes a document by id, as another service would. For parts, see
 	// [identity.PartDocumentID]. If it is nil, the tests that need it are skipped.
 	Remove func(s worker.Store, documentID string)
@@ -82,18 +85,22 @@ func Run(t *testing.T, open func(t *testing.T) worker.Store, o Options) {
 		{"an expired claim is taken over once", o.Changes && o.Bubble, takesClaimsOver},
 		{"an outdated read fails the commit", o.Transactions, rejectsOutdatedReads},
 		{"validation leaves documents unchanged", o.Transactions, leavesReadsUnchanged},
-		{"a change's TTL expires the document", o.Transactions && o.TTL && o.Bubble, expiresChanges},
 		{"an insert does not overwrite", o.Transactions, insertsOnce},
 		{"underscore members and nulls are stored", o.Transactions, keepsUserMembers},
 		{"a versioned delete makes older versions stale", o.Transactions, ordersDeletes},
 		{"the record keeps the routed type", o.Transactions, keepsRoute},
 		{"a claim keeps its steps", o.Transactions, keepsSteps},
+		{"a claim keeps its flags", o.ClaimFlags, keepsClaimFlags},
+		{"a group commits all its messages", o.Transactions, commitsGroups},
+		{"an outdated read fails a group", o.Transactions, rejectsOutdatedGroups},
+		{"a duplicate fails a group", o.Transactions, rejectsGroupsWithDuplicates},
 		{"evaluates patch conditions", o.Predicates, evaluatesConditions},
 		{"other outcomes take precedence over a false condition", o.Predicates, ranksConditionLast},
 		{"rejects invalid predicates", o.Predicates, rejectsInvalidPredicates},
 		{"evaluates queries", o.Predicates, evaluatesQueries},
 		{"a query returns only the partition's user documents", o.Predicates, queriesUserDocuments},
 		{"created documents can be queried and patched", o.Predicates, changesCreatedDocuments},
+		{"a change's TTL expires the document", o.Predicates && o.Bubble, expiresChanges},
 		{"expired documents match nothing", o.Predicates && o.Bubble, hidesExpiredDocuments},
 		{"keeps outgoing messages until sent", true, keepsMessages},
 		{"keeps the remainder of a partial send", true, keepsUnsentRemainder},

@@ -158,3 +158,22 @@ func releasesClaims(f *fixture) {
 	f.requireJudgement(worker.Created, plain, rehash)
 	f.sameJSON([]byte(`{"amount":42}`), f.find(plain).Content)
 }
+
+func keepsClaimFlags(f *fixture) {
+	c, _ := f.change("m", "p")
+
+	// Every write omits the ETag, as if the previous response had been lost, and changes one flag.
+	for _, claim := range []worker.ClaimRecord{
+		{Number: 1, OnceOnly: true},
+		{Number: 1},
+		{Number: 1, DeadLettered: true},
+		{Number: 1},
+	} {
+		f.claim(c, claim)
+
+		stored := f.find(c).Claim
+		f.must(stored != nil, "the record is not a claim")
+		f.equal(claim.OnceOnly, stored.OnceOnly, "the stored OnceOnly")
+		f.equal(claim.DeadLettered, stored.DeadLettered, "the stored DeadLettered")
+	}
+}

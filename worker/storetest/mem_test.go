@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,7 @@ func TestMem_Contract(t *testing.T) {
 		Changes:      true,
 		Transactions: true,
 		Predicates:   true,
+		ClaimFlags:   true,
 		Remove:       func(s worker.Store, id string) { s.(*storetest.Mem).Remove(id) },
 	})
 }
@@ -39,6 +41,32 @@ func (u unbounded) Commit(ctx context.Context, c worker.Commit) (worker.Outcome,
 func TestUnbounded_Contract(t *testing.T) {
 	open := func(*testing.T) worker.Store { return unbounded{storetest.NewMem()} }
 	storetest.Run(t, open, storetest.Options{Bubble: true, Unbounded: true})
+}
+
+// released imitates a store written for release 0114cc5, which has no claim flags and ignores the
+// TTL of a patch.
+type released struct{ storetest.Store }
+
+func (r released) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+	c.Changes = slices.Clone(c.Changes)
+	for i, change := range c.Changes {
+		if change.Kind == worker.ChangePatch {
+			c.Changes[i].TTL = 0
+		}
+	}
+	return r.Store.Commit(ctx, c)
+}
+
+func (r released) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+	c.Claim = new(*c.Claim)
+	c.Claim.DeadLettered = false
+	c.Claim.OnceOnly = false
+	return r.Store.Claim(ctx, c)
+}
+
+func TestReleasedStore_Contract(t *testing.T) {
+	open := func(*testing.T) worker.Store { return released{storetest.NewMem()} }
+	storetest.Run(t, open, storetest.Options{Bubble: true, TTL: true, Changes: true, Transactions: true})
 }
 
 func TestFaulty_Contract(t *testing.T) {

@@ -59,6 +59,9 @@ type sdkBroker struct {
 	mu     sync.Mutex
 	shared []*sessionClient                    // available to new session acceptors
 	last   atomic.Pointer[azservicebus.Client] // detects a factory that reuses its client
+
+	// overQuota is set once the namespace has rejected a connection. Acceptors then share a client.
+	overQuota atomic.Bool
 }
 
 func (b *sdkBroker) Queue() string { return b.queue }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"github.com/orderworker/orderworker/internal/brokerfault"
 )
 
 // A SessionBroker is a [Broker] that supports sessions. [NewBroker] returns one.
@@ -50,18 +52,29 @@ const maxSessionClients = 16
 type sessionClient struct {
 	*azservicebus.Client
 	users int // guarded by sdkBroker.mu
+	// beforeQuota is true if it was created while the broker still used several clients.
+	beforeQuota bool
 }
+
+var errSurplusConnection = errors.New("worker: closing a connection to stay within the namespace's quota")
 
 // OpenSessions implements [SessionBroker].
 func (b *sdkBroker) OpenSessions(context.Context) (SessionAcceptor, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if len(b.shared) < maxSessionClients {
+	limit := maxSessionClients
+	overQuota := b.overQuota.Load()
+	if overQuota {
+		limit = 1
+		b.shared = slices.DeleteFunc(b.shared, func(c *sessionClient) bool { return c.beforeQuota })
+	}
+
+	if len(b.shared) < limit {
 		client, err := b.newClient()
 		switch {
 		case err == nil:
-			b.shared = append(b.shared, &sessionClient{Client: client})
+			b.shared = append(b.shared, &sessionClient{Client: client, beforeQuota: !overQuota})
 		case len(b.shared) == 0: // otherwise an existing client will do
 			return nil, err
 		}
@@ -92,8 +105,17 @@ func (a *sdkAcceptor) PeekDeadLetters(
 	return r.PeekMessages(ctx, n, o)
 }
 
+// Accept gives up the extra connections after a quota error, because they would lock out the
+// namespace's other clients. Microsoft's emulator allows only ten.
 func (a *sdkAcceptor) Accept(ctx context.Context) (SessionReceiver, error) {
+	if a.client.beforeQuota && a.broker.overQuota.Load() {
+		return nil, errSurplusConnection
+	}
+
 	r, err := a.client.AcceptNextSessionForQueue(ctx, a.broker.queue, nil)
+	if brokerfault.Of(err) == brokerfault.Quota {
+		a.broker.overQuota.Store(true)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,14 @@
 package worker_test
 
 import (
+	"context"
+	"net"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/Azure/go-amqp"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/worker"
@@ -33,6 +38,47 @@ func TestOpenSessions_UsesUpToSixteenClients(t *testing.T) {
 	_, err := broker.OpenSessions(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, 17, clients, "a retired client is replaced")
+}
+
+// A quotaConn gives up its place in a connection quota when it is closed.
+type quotaConn struct {
+	net.Conn
+	release func()
+}
+
+func (c *quotaConn) Close() error {
+	c.release()
+	return c.Conn.Close()
+}
+
+func TestSession_SharesOneConnectionAfterQuotaError(t *testing.T) {
+	bubble(t, sessionQueue(), func(e *env) {
+		quota := make(chan struct{}, 10)
+		dial := func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+			select {
+			case quota <- struct{}{}:
+			default:
+				return nil, &amqp.Error{Condition: amqp.ErrCondResourceLimitExceeded}
+			}
+
+			conn, err := e.broker.Dial(ctx)
+			return &quotaConn{conn, sync.OnceFunc(func() { <-quota })}, err
+		}
+
+		c := sessionConfig()
+		c.Concurrency = 16
+		e.startWithBroker(c, worker.NewBroker(func() (*azservicebus.Client, error) {
+			return azservicebus.NewClientFromConnectionString(e.broker.ConnectionString("localhost"),
+				&azservicebus.ClientOptions{NewWebSocketConn: dial})
+		}, "orders"))
+
+		time.Sleep(30 * time.Second)
+		require.Len(e, quota, 1)
+
+		e.sendSessions(20, 3)
+		time.Sleep(time.Minute)
+		e.requireSessionOrder(20, 3)
+	})
 }
 
 func TestOpenSessions_SharesAReusedClient(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -110,9 +111,44 @@ func queueLoop(name string, concurrency int, h loopHandler) consumer {
 	}}
 }
 
+// prefetchLoop returns a loop that receives the next batch while its goroutines are busy.
+func prefetchLoop(name string, concurrency int, h loopHandler) consumer {
+	receive := func(ctx context.Context, l *loop) {
+		receiver, err := l.client.NewReceiverForQueue(source, nil)
+		if !assert.NoError(l.t, err) {
+			return
+		}
+
+		buffer := make(chan *azservicebus.ReceivedMessage, concurrency)
+		defer close(buffer)
+		for range concurrency {
+			l.running.Go(func() {
+				for m := range buffer {
+					l.process(m, h, receiver)
+				}
+			})
+		}
+
+		for ctx.Err() == nil {
+			messages, _ := receiver.ReceiveMessages(ctx, concurrency, nil) // a persistent error times the trial out
+			for _, m := range messages {
+				buffer <- m
+			}
+		}
+	}
+
+	return consumer{name: name, concurrency: concurrency, start: func(r *trial) func() {
+		return startLoop(r, 1, receive)
+	}}
+}
+
 // sessionLoop returns a loop that receives batch messages per call and processes them in order.
 // Unlike the worker it knows the length of a session, so it never waits on an empty one.
-func sessionLoop(name string, concurrency, batch int) consumer {
+func sessionLoop(name string, concurrency, batch int, h loopHandler) consumer {
+	// A call that returns unfilled leaves link credit. The SDK then releases the messages that
+	// arrive between calls, and later ones overtake them.
+	fill := &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: time.Minute}
+
 	receive := func(ctx context.Context, l *loop) {
 		// The SDK serialises accepts on a client, so sharing one would cripple the loop.
 		client, err := l.newClient()
@@ -128,9 +164,9 @@ func sessionLoop(name string, concurrency, batch int) consumer {
 			}
 
 			for left := l.workload.sessionLength; left > 0 && ctx.Err() == nil; {
-				messages, _ := session.ReceiveMessages(ctx, min(batch, left), nil)
+				messages, _ := session.ReceiveMessages(ctx, min(batch, left), fill)
 				for _, m := range messages {
-					l.process(m, loopCreate, session)
+					l.process(m, h, session)
 				}
 				left -= len(messages)
 			}

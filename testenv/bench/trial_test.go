@@ -184,11 +184,14 @@ func (r *trial) verifySessionOrder() {
 	committed := map[int]int{} // by session
 
 	for _, e := range r.History.Events() {
-		if e.Op != history.CreateDocument || !e.Effect || history.IsManifest(e.Key) {
+		commit := e.Op == history.CreateDocument || e.Op == history.ExecuteBatch
+		seeded := strings.HasPrefix(e.Key, "e-")
+		if !commit || seeded || !e.Effect || history.IsManifest(e.Key) {
 			continue
 		}
 
-		i, err := strconv.Atoi(e.Key)
+		// Each message has its own partition, named after the message or its entity.
+		i, err := strconv.Atoi(strings.TrimPrefix(strings.Trim(e.Partition, `"`), "e-"))
 		require.NoError(r.t, err)
 		require.Equal(r.t, committed[i/length], i%length, "position of message %d in its session", i)
 		committed[i/length]++

@@ -64,9 +64,13 @@ func workloads() []workload {
 		Concurrency: defaultConcurrency,
 		Outbox:      worker.OutboxConfig{Destinations: []string{destination}},
 	}
+	sessionOutbox := outbox
+	sessionOutbox.Sessions = true
 
 	loop := func(h loopHandler) []consumer { return []consumer{queueLoop("loop", defaultConcurrency, h)} }
-	oneAtATime := []consumer{sessionLoop("session loop", defaultConcurrency, 1)}
+	oneAtATime := func(h loopHandler) []consumer {
+		return []consumer{sessionLoop("session loop", defaultConcurrency, 1, h)}
+	}
 
 	var etagLoops []consumer
 	for _, concurrency := range []int{1, 2, 4, 16, 64} {
@@ -87,6 +91,11 @@ func workloads() []workload {
 			name: "create-wide", messages: 640, documents: 1,
 			worker:    newWorker(queue, create),
 			baselines: []consumer{queueLoop("loop", 2*defaultConcurrency, loopCreate)},
+		},
+		{
+			name: "create-prefetch", extra: true, messages: 640, documents: 1,
+			worker:    newWorker(queue, create),
+			baselines: []consumer{prefetchLoop("prefetch loop", defaultConcurrency, loopCreate)},
 		},
 		{
 			name: "create-1kb", extra: true, messages: 640, bodySize: 1000, documents: 1,
@@ -118,16 +127,25 @@ func workloads() []workload {
 		},
 		{
 			name: "session-long", messages: 1600, sessionLength: 100, documents: 1,
-			worker: newWorker(sessions, create), baselines: oneAtATime,
+			worker: newWorker(sessions, create), baselines: oneAtATime(loopCreate),
+		},
+		{
+			name: "session-replace", extra: true, messages: 1600, sessionLength: 100,
+			target: ownEntity, documents: 1, increments: 1,
+			worker: newWorker(sessions, replace), baselines: oneAtATime(loopReplace),
+		},
+		{
+			name: "session-outbox", extra: true, messages: 1600, sessionLength: 100, documents: 1, outgoing: 1,
+			worker: newWorker(sessionOutbox, createAndSend(1)), baselines: oneAtATime(loopCreateAndSend),
 		},
 		{
 			name: "session-batched", extra: true, messages: 1600, sessionLength: 100, documents: 1,
 			worker:    newWorker(sessions, create),
-			baselines: []consumer{sessionLoop("batching loop", defaultConcurrency, 32)},
+			baselines: []consumer{sessionLoop("batching loop", defaultConcurrency, 32, loopCreate)},
 		},
 		{
 			name: "session-single", messages: 160, sessionLength: 1, documents: 1,
-			worker: newWorker(sessions, create), baselines: oneAtATime,
+			worker: newWorker(sessions, create), baselines: oneAtATime(loopCreate),
 		},
 		{
 			name: "hot", messages: 240, target: hotEntity, documents: 1, increments: 1,

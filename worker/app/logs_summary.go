@@ -76,12 +76,11 @@ func (s *summary) Observe(e worker.Event) {
 
 	of := []slog.Attr{slog.String("event", string(e.Kind)), slog.String("message_id", e.MessageID)}
 	switch e.Kind {
-	case worker.EventCreated, worker.EventOwn, worker.EventRedelivered, worker.EventDuplicate, worker.EventStale:
-		text := "message committed"
-		if e.Kind == worker.EventRedelivered || e.Kind == worker.EventDuplicate {
-			text = "message already committed"
-		}
-		s.log.LogAttrs(context.Background(), slog.LevelInfo, text,
+	case worker.EventCreated, worker.EventOwn, worker.EventStale:
+		s.log.LogAttrs(context.Background(), slog.LevelInfo, "message committed",
+			append(of, slog.String("document_id", e.DocumentID))...)
+	case worker.EventRedelivered, worker.EventDuplicate:
+		s.log.LogAttrs(context.Background(), slog.LevelInfo, "message already committed",
 			append(of, slog.String("document_id", e.DocumentID))...)
 	case worker.EventRetried:
 		if e.Cause == worker.CauseStateMoved {

@@ -19,8 +19,7 @@ const (
 
 // Config is the emulator configuration for the orders queue and its destinations.
 const Config = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns",
-	"Queues":[{"Name":"orders","Properties":{"DefaultMessageTimeToLive":"PT1H"}},
-		{"Name":"deliveries","Properties":{"DefaultMessageTimeToLive":"PT1H"}}],
+	"Queues":[{"Name":"orders","Properties":{"DefaultMessageTimeToLive":"PT1H"}},{"Name":"deliveries","Properties":{"DefaultMessageTimeToLive":"PT1H"}}],
 	"Topics":[{"Name":"events","Subscriptions":[{"Name":"audit","Properties":{"ForwardTo":"deliveries"}}]}]}]}}`
 
 // outboxPart is the part name of an outbox document.

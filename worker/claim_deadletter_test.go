@@ -47,6 +47,18 @@ func TestClaim_DuplicateOfDeadLetterMakesNoCall(t *testing.T) {
 	}
 }
 
+func TestClaim_RejectionAfterTakeoverAppliesToDuplicates(t *testing.T) {
+	withClaims(t, worker.TakeOver, func(b *bank) {
+		b.process("1", returning(worker.Effects{}, errNoResponse))
+		b.work(booking(-10), "1", "1")
+
+		require.Len(b, b.env.DeadLetters(), 2)
+		for _, l := range b.env.DeadLetters() {
+			require.Equal(b, "InsufficientFunds", l.Reason)
+		}
+	})
+}
+
 func TestClaim_OperatorTakesOverDeadLetter(t *testing.T) {
 	reprocessed := bankMessage("1", `{}`)
 	reprocessed.DeadLetterReason = new("Exists")

@@ -135,10 +135,13 @@ const (
 )
 
 func (r *progress) ending() ending {
+	// A handler that rejects the message has made no call, so a duplicate can get the same answer.
+	declined := r.Cause == CauseRejected && r.run != nil && r.run.err != nil && !isInDoubt(r.run.err)
+
 	switch {
 	case r.Committed():
 		return endCommitted
-	case r.deadLettered:
+	case r.deadLettered && !declined:
 		return endDeadLettered
 	}
 	return endRetry

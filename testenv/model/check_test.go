@@ -341,10 +341,8 @@ func (c *checker) excused(t trace) bool {
 		copies := c.copiesOf(t)
 		interrupted := lostLocks || c.storeFaults && len(copies) > 1
 
-		// A takeover does not resolve the doubt if the handler then ignores or rejects the message.
-		needsOperator := c.intervene || c.wasIgnorable(t) || slices.ContainsFunc(copies, func(t trace) bool {
-			return strings.HasPrefix(string(t.outcome), "Rejected")
-		})
+		// A takeover does not resolve the doubt if the handler then ignores the message.
+		needsOperator := c.intervene || c.wasIgnorable(t)
 
 		return c.claims && !c.reconcilesSteps && slices.ContainsFunc(copies, func(t trace) bool {
 			return needsOperator && (interrupted || !c.healthy(t)) || c.mayLoseRace(t) || c.lostResult(t)

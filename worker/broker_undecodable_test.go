@@ -123,6 +123,7 @@ func TestReceiver_ContinuesWhenPeekHangs(t *testing.T) {
 }
 
 func TestReceiver_ToleratesSinglePeekFailure(t *testing.T) {
+	simulation.Long(t)
 	t.Parallel()
 
 	bubble(t, servicebus.Queue{}, func(e *env) {
@@ -160,6 +161,7 @@ func TestReceiver_ToleratesSinglePeekFailure(t *testing.T) {
 }
 
 func TestHealth_DetectsBrokerOutageWhilePaused(t *testing.T) {
+	simulation.Long(t)
 	t.Parallel()
 
 	tests := []struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/internal/fixture/simulation"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
@@ -236,6 +237,7 @@ var destinationFaults = []destinationFault{
 }
 
 func TestOutbox_IsolatesDestinationOutage(t *testing.T) {
+	simulation.Long(t)
 	t.Parallel()
 
 	for _, tt := range destinationFaults {

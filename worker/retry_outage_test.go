@@ -156,6 +156,7 @@ func TestRetry_PoisonAmongHealthyTraffic(t *testing.T) {
 }
 
 func TestRetry_ManyPoisonAmongHealthyTraffic(t *testing.T) {
+	simulation.Long(t)
 	t.Parallel()
 
 	bubble(t, servicebus.Queue{DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {
@@ -245,6 +246,7 @@ func TestOutage_NotCausedByRejectionsOrPanics(t *testing.T) {
 }
 
 func TestOutage_LastDeliveriesSurvive(t *testing.T) {
+	simulation.Long(t)
 	t.Parallel()
 
 	bubble(t, servicebus.Queue{MaxDeliveryCount: 2, DefaultMessageTimeToLive: servicebus.Forever}, func(e *env) {

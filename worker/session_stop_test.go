@@ -75,6 +75,7 @@ func (e *env) removeDeadLetters() {
 }
 
 func TestStopSessions_WaitsForOperator(t *testing.T) {
+	simulation.Long(t)
 	t.Parallel()
 
 	for name, fails := range map[string]func() error{

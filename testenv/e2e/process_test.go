@@ -29,6 +29,7 @@ const processTimeout = time.Minute
 // Sends SIGKILL to the production binary at each point in turn, using a new process and message
 // each time. A final worker drains the queue.
 func TestProcess_SurvivesSIGKILL(t *testing.T) {
+	simulation.Long(t)
 	program := build(t)
 	const plain, withLines, other = `{"amount":40}`, `{"amount":40,"lines":[{"sku":"a"},{"sku":"b"}]}`, `{"amount":41}`
 	crashes := []struct {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/internal/fixture/simulation"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
@@ -103,6 +104,7 @@ func TestCompare_MatchesReference(t *testing.T) {
 // TestCompare_CostIgnoresPathLength compares bodies of the largest size that differ in their last
 // value, or everywhere.
 func TestCompare_CostIgnoresPathLength(t *testing.T) {
+	simulation.Long(t)
 	names := func(prefix string, size int) string {
 		var b strings.Builder
 		for i := range size / (len(prefix) + 9) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/internal/fixture/simulation"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 	"github.com/orderworker/orderworker/worker/reason"
 )
@@ -396,6 +397,7 @@ func TestUnquoteAndWholeNumber(t *testing.T) {
 
 // Measures total allocations for worst-case bodies.
 func TestCompute_MemoryIsLinear(t *testing.T) {
+	simulation.Long(t)
 	const size, multiple = 1 << 20, 16
 	var reversed, nested strings.Builder
 	for i := size / 9; i > 0; i-- {

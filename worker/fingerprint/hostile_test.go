@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/internal/fixture/simulation"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 	"github.com/orderworker/orderworker/worker/reason"
 )
@@ -69,6 +70,7 @@ func TestInexact_AcceptsUpToLimit(t *testing.T) {
 }
 
 func TestRestore_CostIgnoresPathLength(t *testing.T) {
+	simulation.Long(t)
 	const original = "12345678901234567001"
 	half := strings.Repeat("n", hostileSize/2)
 	for name, body := range map[string]string{

@@ -44,6 +44,16 @@ func Sleep(ctx context.Context, d time.Duration) bool { return SleepUnless(ctx, 
 
 // SleepUnless is Sleep that also ends when stop is closed.
 func SleepUnless(ctx context.Context, stop <-chan struct{}, d time.Duration) bool {
+	// Timers that are already due can crash the race detector in a synctest bubble (Go 1.26).
+	if d <= 0 {
+		select {
+		case <-stop:
+			return false
+		default:
+			return ctx.Err() == nil
+		}
+	}
+
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

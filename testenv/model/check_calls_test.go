@@ -57,9 +57,9 @@ func (c *checker) expiredBetween(t trace, from, to int) bool {
 }
 
 // checkIdempotencyKeys checks that each effect has one key, and each key one effect. A key derives
-// from the settings, so a migration may change it.
+// from the settings, so a migration may change it. A claim keeps its key until its record expires.
 func (c *checker) checkIdempotencyKeys() {
-	keys, effects := map[effect]string{}, map[string]effect{}
+	keys, effects := map[effect]history.Event{}, map[string]effect{}
 	for _, e := range c.events {
 		if e.Op == opMigrated {
 			clear(keys)
@@ -68,14 +68,16 @@ func (c *checker) checkIdempotencyKeys() {
 			continue
 		}
 
-		call := effect{c.arrivals[e.Sequence-1].identity(), e.Key}
-		if key, used := keys[call]; used && key != e.Note {
-			c.report("idempotency key changed", "%v: %s, then %s", call, key, e.Note)
+		t := c.traces[e.Sequence-1]
+		call := effect{t.identity(), e.Key}
+		last, used := keys[call]
+		if used && last.Note != e.Note && (c.migration == noMigration || !c.expiredBetween(t, last.Seq, e.Seq)) {
+			c.report("idempotency key changed", "%v: %s, then %s", call, last.Note, e.Note)
 		}
 		if other, used := effects[e.Note]; used && other != call {
 			c.report("idempotency key shared", "%v and %v both use %s", other, call, e.Note)
 		}
-		keys[call] = e.Note
+		keys[call] = e
 		effects[e.Note] = call
 	}
 }

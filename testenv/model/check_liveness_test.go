@@ -83,8 +83,8 @@ func (c *checker) checkLiveness() {
 			ready = max(ready, calm, t.failure().end())
 			bound = recoveryBound
 		}
-		if c.faulty() && !c.alwaysClaims() && len(t.commits) == 0 {
-			bound += time.Minute // it waits for a write that may still land
+		if (c.faulty() || t.failure().temporary()) && !c.alwaysClaims() && len(t.commits) == 0 {
+			bound += time.Minute // as a redelivery, it waits for a write that may still land
 		}
 		if t.failure().temporary() && (c.focus == rollback || c.migration != noMigration) {
 			bound += retrySpread // late restarts use up deliveries, and the last ones have the longest delays

@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -100,7 +101,8 @@ func (c *checker) excused(t trace) bool {
 	case stepSkipped:
 		return c.skippedStep(t)
 	case claimExpired, unapplied, failed:
-		return t.outcome != claimExpired && c.skippedStep(t) || c.migratedInDoubt(t) || c.behindClaim(t) || c.inDoubt(t)
+		return t.outcome != claimExpired && c.skippedStep(t) || c.migratedInDoubt(t) || c.behindClaim(t) ||
+			c.besideCopy(t) || c.inDoubt(t) || c.readFailed(t)
 	}
 
 	return false
@@ -118,6 +120,27 @@ func (c *checker) inDoubt(t trace) bool {
 	return c.claims && !c.reconcilesSteps && slices.ContainsFunc(copies, func(t trace) bool {
 		unfinished := interrupted || t.Failure.leavesDoubt() || !c.healthy(t)
 		return needsOperator && unfinished || c.mayLoseRace(t) || c.lostResult(t)
+	})
+}
+
+// readFailed reports whether a long outage may have ended the read of a run that had recorded no
+// step. Without OnceOnly, the worker cannot tell whether that run had made its call.
+func (c *checker) readFailed(t trace) bool {
+	reads := slices.ContainsFunc(c.copiesOf(t), func(t trace) bool { return len(c.routes[t.route].reads) > 0 })
+	outage := slices.ContainsFunc(c.events, func(e history.Event) bool {
+		began := e.At.Sub(c.start)
+		return e.Op == opDetail && e.Note == fmt.Sprintf("%s: %v", storeOutage, longOutage) &&
+			t.at <= began+longOutage && began <= t.settledAt
+	})
+
+	return c.claims && c.intervene && !c.onceOnly && !c.reconcilesSteps && reads && outage
+}
+
+// besideCopy reports whether an operator reprocessed a dead letter while a worker had a copy, and
+// thus perhaps its claim. The dead letter then stays in the queue.
+func (c *checker) besideCopy(t trace) bool {
+	return c.claims && t.outcome == unapplied && slices.ContainsFunc(c.copiesOf(t), func(other trace) bool {
+		return other.number != t.number && other.at <= t.settledAt && t.at <= other.settledAt
 	})
 }
 

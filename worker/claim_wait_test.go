@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/worker"
@@ -76,6 +77,38 @@ func TestOnce_SlowStepDoesNotStallPartition(t *testing.T) {
 			all.Wait()
 			b.requireBalance("a", 40)
 			b.requireCharges(4)
+		})
+	}
+}
+
+func TestClaim_SlowRunStallsPartitionOnlyAfterUnrepeatableRead(t *testing.T) {
+	t.Parallel()
+
+	for _, reads := range []bool{false, true} {
+		withClaims(t, worker.Intervene, func(b *bank) {
+			p := b.replica(b.charging(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+				if m.MessageID != "slow" {
+					return worker.Apply(setBalance(m.MessageID, 1)), nil
+				}
+
+				if reads {
+					_, _ = balanceOf(ctx, m, "a")
+				}
+				time.Sleep(110 * time.Second)
+				return worker.Apply(setBalance("b", 1)), nil
+			}))
+
+			var all sync.WaitGroup
+			for _, id := range []string{"slow", "a"} {
+				all.Go(func() { assert.Equal(b, worker.Created, p.Process(b.Context(), bankMessage(id, `{}`)).Judgement) })
+				synctest.Wait()
+			}
+
+			time.Sleep(10 * time.Second)
+			require.Equal(b, reads, b.stored("a") == nil, "whether the second message still waits")
+
+			all.Wait()
+			b.requireCharges(2)
 		})
 	}
 }

@@ -182,8 +182,9 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 
 	res = t.checkSkipped(res)
 	if res == nil {
+		t.run.keepTurn()
 		if len(t.commit.Reads) > 0 && !t.run.replayable() { // losing a race would leave it in doubt
-			p.turns.Serialize()
+			t.serializeTurns(ctx)
 		}
 		return nil
 	}

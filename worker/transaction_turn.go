@@ -2,14 +2,15 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/internal/turns"
 )
 
-// turnPatience is how long a run that can be repeated may keep others waiting. Running beside it
-// risks only a rerun.
+// turnPatience is how long a run may keep others waiting, as long as running beside it risks only
+// a rerun.
 const turnPatience = 5 * time.Second
 
 type (
@@ -40,9 +41,29 @@ func awaitTurn(ctx context.Context, g consumer.Gate, place *turn) (turns.Call, *
 
 func (t *transaction) takeTurn(place *turn) {
 	t.turn = place
-	if c := t.pipeline.config.Claim; c.Lease == 0 || c.OnceOnly { // otherwise from its first Once step
-		place.Limit(turnPatience)
+	place.Limit(turnPatience)
+}
+
+// keepTurn lifts the limit on the turn of a run that has begun to depend on state, if losing a race
+// would leave it in doubt. Its first [Once] step restores the limit.
+func (u *run) keepTurn() {
+	if u.turn != nil && u.lease != nil && !u.lease.ledger.UsesSteps() {
+		u.turn.Keep()
 	}
+}
+
+// serializeTurns makes every partition run one message at a time, because a run that cannot be
+// repeated has read state.
+func (t *transaction) serializeTurns(ctx context.Context) {
+	p := t.pipeline
+	if !p.turns.Serialize() || t.turn == nil {
+		return
+	}
+
+	p.config.Logger.LogAttrs(ctx, slog.LevelWarn, "handling one message per partition at a time from now on",
+		slog.String("message_id", t.message.MessageID),
+		slog.String("fix", "A claimed run read a document without using worker.Once, so a slow run now delays its "+
+			"whole partition. Make external calls through Once and set ClaimConfig.OnceOnly; see docs/claims.md."))
 }
 
 // endTurn lets the next message of the partition run, if this one has the turn.

@@ -127,6 +127,13 @@ func (l *Ledger) Begin(name string) ([]byte, error) {
 	return nil, nil
 }
 
+// UsesSteps reports whether the run is known to make all its external calls through steps.
+func (l *Ledger) UsesSteps() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.usesSteps
+}
+
 // Read returns a step without beginning it, and reports whether there is one. A run that has read a
 // result has not skipped its step.
 func (l *Ledger) Read(name string) (Step, bool) {

@@ -94,8 +94,8 @@ func (tb *Table[D, I]) NoteReader() { tb.readers.Store(true) }
 func (tb *Table[D, I]) HasReaders() bool { return tb.readers.Load() }
 
 // Serialize keeps every partition's limit at one from now on, for runs that cannot be repeated
-// after losing a race.
-func (tb *Table[D, I]) Serialize() { tb.exclusive.Store(true) }
+// after losing a race. It reports whether that is a change.
+func (tb *Table[D, I]) Serialize() bool { return !tb.exclusive.Swap(true) }
 
 // Join queues the message with the given document ID. The caller must eventually leave.
 func (tb *Table[D, I]) Join(partition, id string) *Turn[D, I] {
@@ -138,7 +138,7 @@ func (t *Turn[D, I]) Call() Call { return t.call }
 func (t *Turn[D, I]) Inherited() []D { return t.inherited }
 
 // Limit lets the next message run after d, even if this one has not left, unless the table is
-// serialized by then. Any goroutine may call it, and only the first call counts.
+// serialized by then. It does not extend an earlier limit. Any goroutine may call it.
 func (t *Turn[D, I]) Limit(d time.Duration) {
 	t.table.mu.Lock()
 	defer t.table.mu.Unlock()
@@ -151,6 +151,17 @@ func (t *Turn[D, I]) Limit(d time.Duration) {
 			t.Leave(nil)
 		}
 	})
+}
+
+// Keep lifts the limit, if it has not passed yet. Any goroutine may call it.
+func (t *Turn[D, I]) Keep() {
+	t.table.mu.Lock()
+	defer t.table.mu.Unlock()
+
+	if t.deadline != nil {
+		t.deadline.Stop()
+		t.deadline = nil
+	}
 }
 
 // Leave ends or cancels the turn. f is nil if no run finished.

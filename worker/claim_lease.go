@@ -118,11 +118,6 @@ func (l *lease) saveEventually(ctx context.Context, stop <-chan struct{}) {
 	})
 }
 
-// complete commits c in place of the claim.
-func (l *lease) complete(ctx context.Context, c Commit) (Outcome, error) {
-	return l.exclusively(ctx, c, l.store.Commit)
-}
-
 // keepAlive renews the claim until ctx ends, stopRenewing is called or the claim is lost.
 func (l *lease) keepAlive(ctx context.Context) {
 	l.stopRenewing()

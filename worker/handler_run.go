@@ -25,6 +25,9 @@ type run struct {
 	inherited []Read
 	// pending holds documents as the group that invited this run would commit them.
 	pending []Read
+	// tx is nil unless the store is a [TxStore]. txState is set when the call has returned.
+	tx      Tx
+	txState TxState
 	// validated is true once that group's commit, or a reread after its own, has validated the
 	// reads.
 	validated bool
@@ -102,10 +105,10 @@ func (u *run) change(id string) Change {
 func (u *run) replayable() bool { return u.lease == nil || u.lease.ledger.State().Replayable }
 
 // lostImplicitly reports whether err is the failure of a condition that the engine derived from
-// the read set, as opposed to an ETag that the handler passed.
+// the read set, or a conflict between transactions, as opposed to an ETag that the handler passed.
 func (u *run) lostImplicitly(err error) bool {
 	moved, ok := errors.AsType[*StateMovedError](err)
-	return ok && hasRead(u.observed().reads, moved.Document) && u.change(moved.Document).ETag == ""
+	return ok && (u.tx != nil || hasRead(u.observed().reads, moved.Document) && u.change(moved.Document).ETag == "")
 }
 
 func findRead(reads []Read, id string) (Read, bool) {

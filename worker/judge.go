@@ -22,7 +22,7 @@ const (
 	Redelivered
 	// Duplicate: equal content was committed for another message.
 	Duplicate
-	// Conflict: different content, or a different routed type, is stored under the key.
+	// Conflict: different content, or a different routed type or partition, is stored under the key.
 	Conflict
 	// HashMissing: the stored document carries no hash that can be compared.
 	HashMissing
@@ -116,7 +116,7 @@ func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 			return Conflict
 		case arrived.Hash != r.Fingerprint.Hash:
 			return Conflict
-		case routeMismatch(c.Route, r.Route) != "" && !sameMessage(c, r):
+		case (routeMismatch(c.Route, r.Route) != "" || r.outside(c.PartitionKey())) && !sameMessage(c, r):
 			return Conflict
 		}
 	}

@@ -28,7 +28,7 @@ func (t *transaction) outgoingScope(ctx context.Context, effects Effects) string
 	switch {
 	case known && !store.RecordExpires(effects.Documents):
 		return scope
-	case !p.config.Admission.Partition.IsKey():
+	case !p.config.Admission.Partition.IsKey(), p.txs != nil:
 		return identity.AttemptScope(scope, t.commit.Attempt)
 	case known: // the IDs of the default partition never change
 		p.repeatedIDs.warnOfExpiry(ctx, t.message)

@@ -23,6 +23,7 @@ type Pipeline struct {
 	store    Store
 	calls    storeCalls
 	groups   GroupStore // nil without group commit
+	txs      TxStore    // nil unless the store is one
 	leases   leaseConfig
 	outboxes *outboxes
 
@@ -62,6 +63,13 @@ func newPipeline(c Config, s Store, pool *supervise.Pool, observe func(Event)) (
 		return nil, err
 	}
 
+	txs, ok := s.(TxStore)
+	if ok {
+		if err := txs.Validate(c); err != nil {
+			return nil, err
+		}
+	}
+
 	groups, err := groupStoreOf(c, s)
 	if err != nil {
 		return nil, err
@@ -75,6 +83,7 @@ func newPipeline(c Config, s Store, pool *supervise.Pool, observe func(Event)) (
 		store:    s,
 		calls:    calls,
 		groups:   groups,
+		txs:      txs,
 		leases: leaseConfig{
 			store:      s,
 			calls:      calls,

@@ -51,6 +51,8 @@ type Commit struct {
 	MessageID      string
 	SequenceNumber int64
 	EnqueuedAt     time.Time
+	// Body is [Message.Body], for a store that is configured to keep it as [Record.Content].
+	Body []byte
 	// Program and ProgramVersion name the program whose handler made Documents.
 	Program        string
 	ProgramVersion string
@@ -121,6 +123,9 @@ func (c Commit) PartitionKey() string { return cmp.Or(c.Partition, c.DocumentID)
 // A Record is a stored inbox record.
 type Record struct {
 	DocumentID string
+	// Partition is [Commit.PartitionKey], in a store that finds records by document ID alone. The
+	// same key from another partition is then a conflict.
+	Partition string
 	// Key is the deduplication key, or empty if the document has none.
 	Key     string
 	Attempt string
@@ -162,6 +167,9 @@ type Record struct {
 // ordinary reports whether r is not an inbox record but a document that shares the message's id,
 // as when the MessageId is the id of the entity that the message changes.
 func (r Record) ordinary() bool { return r.Key == "" && r.Attempt == "" && r.Fingerprint == nil }
+
+// outside reports whether r is known to belong to another partition than the given one.
+func (r Record) outside(partition string) bool { return r.Partition != "" && r.Partition != partition }
 
 // An Outcome is a store's response to a [Commit].
 type Outcome struct {

@@ -55,12 +55,15 @@ func (e *UnstorableError) Unwrap() error { return e.Cause }
 // StateMovedError means that a document changed after the handler read it. Nothing was committed,
 // and the handler runs again, unless Cause is [ErrConditionFailed].
 type StateMovedError struct {
-	// Document is the ID of the changed document.
+	// Document is the ID of the changed document. It is empty if a [Tx] has conflicted with another.
 	Document string
 	Cause    error
 }
 
 func (e *StateMovedError) Error() string {
+	if e.Document == "" {
+		return fmt.Sprintf("the transaction conflicted with another: %v", e.Cause)
+	}
 	return fmt.Sprintf("document %q has changed since it was read: %v", e.Document, e.Cause)
 }
 

@@ -26,6 +26,8 @@ type transaction struct {
 	admitted bool
 	message  Message
 	commit   Commit
+	// home is the message's partition under the current settings. The commit's may be an earlier one.
+	home string
 	// earlier is not empty during a manifest migration's overlap period.
 	earlier []earlierLocation
 	// stranded is true if a preview has relocated the transaction to where no handler may run.
@@ -75,6 +77,7 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 		handler:  h,
 		admitted: true,
 		message:  message,
+		home:     message.Partition,
 		earlier:  p.manifest.earlierLocations(m),
 		commit: Commit{
 			Key:            message.Key,
@@ -85,6 +88,7 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 			SequenceNumber: message.SequenceNumber,
 			EnqueuedAt:     message.EnqueuedAt,
 			Partition:      message.Partition,
+			Body:           message.Body,
 			Program:        p.config.Program,
 			ProgramVersion: p.config.Version,
 		},
@@ -128,6 +132,7 @@ func (t *transaction) lostUnasked(res *result) bool {
 func (t *transaction) try(ctx context.Context, g consumer.Gate) *result {
 	t.noteLateWrites()
 	res := t.transact(ctx, g)
+	t.endOpenTx(res)
 	res = t.confirm(ctx, g, res)
 	res = t.outlastLateWrites(ctx, g, res)
 	res = t.concludeClaim(ctx, g, res)

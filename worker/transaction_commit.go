@@ -24,6 +24,10 @@ var rebindBackoff = backoff.Policy{Base: 5 * time.Millisecond, Max: 200 * time.M
 // commitAlone writes the prepared commit until its reads give no reason to repeat it, and then
 // chooses whether the next pass repeats the commit or the run. The result is not nil.
 func (t *transaction) commitAlone(ctx context.Context, g consumer.Gate) *result {
+	if t.run.txState.Open {
+		return t.commitOpenTx(ctx, g)
+	}
+
 	var res *result
 	for n := 0; res == nil; n++ {
 		t.run.validated = false
@@ -65,13 +69,13 @@ func (t *transaction) write(ctx context.Context) *result {
 		return t.storeFailed(ctx, supervise.ErrStuck)
 	}
 
-	p, l, c := t.pipeline, t.lease, t.fenced()
+	p, l, c, commit := t.pipeline, t.lease, t.fenced(), t.run.commitCall()
 	p.lateWrites.begin(t.recordKey())
 	outcome, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) {
 		if l != nil {
-			return l.complete(ctx, c)
+			return l.exclusively(ctx, c, commit)
 		}
-		return p.store.Commit(ctx, c)
+		return commit(ctx, c)
 	})
 	p.lateWrites.end(t.recordKey(), outcome, err)
 	t.account(cost{outcome.Calls, outcome.Charge}, err)

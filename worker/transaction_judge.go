@@ -43,7 +43,14 @@ func (t *transaction) judge(o Outcome) *result {
 	switch r.judgement {
 	case Conflict:
 		source := routeMismatch(arrived.Route, existing.Route)
-		if source != "" && r.arrivedHash == existing.Fingerprint.Hash {
+		switch sameBody := r.arrivedHash == existing.Fingerprint.Hash; {
+		case sameBody && existing.outside(t.commit.PartitionKey()):
+			detail = fmt.Sprintf(
+				"The key %s was used in partition %+q, and this message has the same body in partition %+q. In this "+
+					"store a key must be unique across partitions. Nothing was changed. Send it under a new key, or "+
+					"discard it.",
+				t.commit.Key, existing.Partition, t.commit.PartitionKey())
+		case sameBody && source != "":
 			detail = fmt.Sprintf(
 				"The key %s was used for a message of type %+q, and this one has type %+q (%s) with the same body. "+
 					"Nothing was changed. Send it under a new key, or discard it.",

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ func (t *transaction) findRecord(ctx context.Context) (Record, *earlierLocation,
 		case errors.Is(err, ErrNotFound):
 		case err != nil:
 			return Record{}, nil, err
-		case !record.ordinary() && !p.manifest.foreign(&record):
+		case !record.ordinary() && !p.manifest.foreign(&record) && !record.outside(cmp.Or(l.partition, record.DocumentID)):
 			return record, &l, nil
 		}
 	}
@@ -50,9 +51,10 @@ func (t *transaction) relocate(l earlierLocation) {
 }
 
 // strands reports whether a run at an earlier location would miss the documents that the current
-// settings give the message. A partition that is the message's own has none.
+// settings give the message. A partition that is the message's own has none, and in a [TxStore] no
+// partition has any.
 func (t *transaction) strands(l earlierLocation) bool {
-	return l.partition != t.commit.Partition && t.commit.Partition != t.commit.DocumentID
+	return t.pipeline.txs == nil && l.partition != t.commit.Partition && t.commit.Partition != t.commit.DocumentID
 }
 
 // sibling returns another transaction for the same message and location, ready to write a claim.

@@ -122,6 +122,9 @@ func classify(err error) *result {
 		return r.as(cause, cmp.Or(e.Reason, reason.NeverStorable),
 			cmp.Or(e.Detail, "The store permanently rejected this message: "+textfmt.ErrorText(e.Cause)+"."))
 	}
+	if errors.Is(err, ErrLocked) {
+		return r.inProgress("Another transaction holds the key, the partition or a row that the message needs.")
+	}
 	if _, ok := errors.AsType[*StateMovedError](err); ok {
 		return r.as(CauseStateMoved, reason.StateKeptChanging, "")
 	}
@@ -153,7 +156,14 @@ func (t *transaction) storeFailed(ctx context.Context, err error) *result {
 		return interrupted(cause)
 	}
 
-	if e, ok := errors.AsType[*StateMovedError](err); ok && r.cause == CauseStateMoved {
+	e, moved := errors.AsType[*StateMovedError](err)
+	switch {
+	case !moved || r.cause != CauseStateMoved:
+	case t.pipeline.txs != nil:
+		return r.as(r.cause, r.reason, fmt.Sprintf(
+			"The handler ran %d times, and its transaction kept conflicting with others: %v. Nothing was stored. "+
+				"Lock rows in one order or declare a partition, and reprocess this message.", t.runs, e.Cause))
+	default:
 		return r.as(r.cause, r.reason, fmt.Sprintf(
 			"Document %q kept changing between the handler's read and the commit: the handler ran %d times. "+
 				"Nothing was stored. Reduce concurrent writes to the document, and reprocess this message.",

@@ -43,7 +43,7 @@ func (t *transaction) runHandler(ctx context.Context, pending []Read) *result {
 }
 
 // execute calls h in a new run. Without a result, a commit is prepared.
-func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) *result {
+func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) (res *result) {
 	p, u := t.pipeline, t.beginRun(pending)
 
 	message := t.message
@@ -56,6 +56,13 @@ func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) *r
 	ctx = context.WithValue(ctx, runKey{}, u)
 	ctx, cancel := context.WithTimeoutCause(ctx, p.config.HandlerTimeout, ErrHandlerTimeout)
 	defer cancel()
+
+	t.beginTx(ctx, u)
+	defer func() {
+		if res != nil {
+			u.closeTx()
+		}
+	}()
 
 	began := time.Now()
 	u.effects, u.err = supervise.Call(ctx, p.calls.pool, supervise.Grace, func(ctx context.Context) (Effects, error) {
@@ -70,6 +77,10 @@ func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) *r
 	t.account(seen.cost, u.err)
 	t.setRoute(seen.route)
 	t.commit.Reads = seen.reads
+
+	if res := t.finishTx(ctx, u); res != nil {
+		return res
+	}
 
 	storeErr, queryErr, unreadErr := u.storeError(), u.queryError(), u.checkUnread()
 	_, rejected := errors.AsType[*RejectError](u.err)

@@ -91,6 +91,9 @@ func (t *transaction) footprint(res *result) *turns.Footprint[Read] {
 			f.Reads = append(f.Reads, read.ID)
 		}
 	}
+	if t.run.txState.Open { // it has locked the partition, so others would only wait with a connection
+		f.Reads = append(f.Reads, t.home)
+	}
 	for _, change := range t.run.effects.Changes {
 		f.Changes = append(f.Changes, change.ID)
 	}

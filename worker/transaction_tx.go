@@ -1,0 +1,111 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/orderworker/orderworker/worker/internal/consumer"
+	"github.com/orderworker/orderworker/worker/internal/supervise"
+)
+
+// In a [TxStore], a run's work is not in its effects but in a transaction of the store. While that is
+// open it holds locks, so it never outlives a try, and its commit is never repeated: the handler
+// runs again instead.
+
+// txPatience is how long an open transaction waits for permission to commit. The message that has
+// the permission may be waiting for its locks.
+const txPatience = time.Second
+
+var errTxAbandoned = errors.New("the transaction was rolled back while the worker waited for the store")
+
+// beginTx gives a run its transaction, if the store has them. ctx is the run's.
+func (t *transaction) beginTx(ctx context.Context, u *run) {
+	p := t.pipeline
+	if p.txs == nil {
+		return
+	}
+
+	c := t.commit.withoutEffects()
+	c.Partition = t.home
+	if p.claimsOn() && c.Claim == nil { // a reconciler runs under another attempt's claim
+		c.Claim = &ClaimRecord{}
+	}
+	u.tx = p.txs.Begin(ctx, c)
+}
+
+// finishTx takes the transaction back from a run. It returns a result if the transaction overrides
+// what the handler has returned.
+func (t *transaction) finishTx(ctx context.Context, u *run) *result {
+	if u.tx == nil || supervise.Stuck(u.err) != nil {
+		return nil
+	}
+
+	state := u.tx.Finish(u.effects, u.err)
+	u.txState = state
+	if state.Open {
+		t.pipeline.turns.NoteReader()
+	}
+
+	switch {
+	case state.Existing != nil:
+		return t.judge(Outcome{Existing: state.Existing})
+	case state.Err != nil:
+		u.readFailed()
+		u.err = state.Err
+		return t.txFailed(ctx, state.Err)
+	}
+
+	u.effects.resolved = u.effects.resolved || state.Used
+	return nil
+}
+
+// txFailed returns the result for [TxState.Err].
+func (t *transaction) txFailed(ctx context.Context, err error) *result {
+	if classify(err).cause == CauseUnavailable { // an outage, or no store error at all
+		return t.handlerFailed(ctx, err)
+	}
+	return t.storeFailed(ctx, err)
+}
+
+// commitOpenTx makes the only attempt to commit an open transaction. The result is not nil.
+func (t *transaction) commitOpenTx(ctx context.Context, g consumer.Gate) *result {
+	patience := time.AfterFunc(txPatience, t.run.tx.Close)
+	defer patience.Stop()
+
+	return t.withStore(ctx, g, func(ctx context.Context) *result {
+		if !patience.Stop() {
+			return t.storeFailed(ctx, &StateMovedError{Cause: errTxAbandoned})
+		}
+		return t.write(ctx)
+	})
+}
+
+// endOpenTx closes the run's transaction if it is open. Without it, a commit that res leaves
+// prepared would lack the handler's work.
+func (t *transaction) endOpenTx(res *result) {
+	if t.run == nil || !t.run.txState.Open {
+		return
+	}
+
+	t.run.closeTx()
+	if t.stage.prepared() && res.cause != CauseCommitted {
+		t.withdrawCommit()
+	}
+}
+
+// closeTx rolls back what the run has not committed, and keeps it out of any later commit.
+func (u *run) closeTx() {
+	if u.tx != nil {
+		u.tx.Close()
+		u.txState.Used = false
+	}
+}
+
+// commitCall returns the call that commits the run's effects.
+func (u *run) commitCall() func(context.Context, Commit) (Outcome, error) {
+	if u.txState.Used {
+		return u.tx.Commit
+	}
+	return u.pipeline.store.Commit
+}

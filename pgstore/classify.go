@@ -1,0 +1,149 @@
+package pgstore
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/orderworker/orderworker/internal/tokenerror"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+// The SQLSTATE classes and codes that the store acts on:
+// https://www.postgresql.org/docs/current/errcodes-appendix.html.
+const (
+	classConnection    = "08"
+	classDataException = "22"
+	classIntegrity     = "23"
+	classAuthorization = "28"
+	classRollback      = "40"
+	classResources     = "53"
+	classLimit         = "54"
+	classSystem        = "58"
+
+	codeUniqueViolation     = "23505"
+	codeReadOnly            = "25006"
+	codeInFailedTransaction = "25P02"
+	codeNoStatement         = "26000"
+	codeNoCursor            = "34000"
+	codeNoDatabase          = "3D000"
+	codeNoSchema            = "3F000"
+	codeDenied              = "42501"
+	codeNoColumn            = "42703"
+	codeNoTable             = "42P01"
+	codeDuplicateStatement  = "42P05"
+	codeDuplicateTable      = "42P07"
+	codeLockTimeout         = "55P03"
+	codeRaised              = "P0001"
+)
+
+func classOf(err *pgconn.PgError) string { return err.Code[:min(len(err.Code), 2)] }
+
+// hasCode reports whether err is a server error with this SQLSTATE.
+func hasCode(err error, code string) bool {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pg.Code == code
+}
+
+const fixMigrate = "Run the program's migrate command, or call Store.Migrate."
+
+// failed returns the store error for a failure to connect, or of one of the store's own statements.
+func (s *Store) failed(err error) error {
+	if tokenerror.Is(err) {
+		return &worker.UnavailableError{Cause: fmt.Errorf("pgstore: %s. %s", tokenerror.Text(err), tokenerror.Fix)}
+	}
+
+	cause := fmt.Errorf("pgstore: %w", err)
+	pg, answered := errors.AsType[*pgconn.PgError](err)
+	if !answered {
+		return &worker.UnavailableError{Cause: cause}
+	}
+	if err := s.serverFault(pg); err != nil {
+		return err
+	}
+
+	var fix string
+	switch {
+	case pg.Code == codeLockTimeout:
+		return fmt.Errorf("%w: %w", worker.ErrLocked, cause)
+	case classOf(pg) == classDataException, classOf(pg) == classLimit:
+		return &worker.UnstorableError{Cause: cause}
+	case classOf(pg) == classAuthorization:
+		fix = "Check the user and password, or create a role for the identity."
+	case pg.Code == codeNoDatabase:
+		fix = "Create the database, or correct its name."
+	case pg.Code == codeNoSchema, pg.Code == codeNoTable, pg.Code == codeNoColumn:
+		fix = fixMigrate
+	case pg.Code == codeDenied:
+		fix = fmt.Sprintf("Grant the role USAGE on schema %s, and SELECT, INSERT, UPDATE and DELETE on its tables.",
+			s.opts.Schema)
+	default:
+		return &worker.UnavailableError{Cause: cause}
+	}
+	return &worker.MisconfiguredError{Cause: cause, Fix: fix}
+}
+
+// serverFault returns the store error for a failure that is not the fault of the statement that met
+// it, whoever has written that. It returns nil for any other.
+func (s *Store) serverFault(pg *pgconn.PgError) error {
+	cause := fmt.Errorf("pgstore: %w", pg)
+	switch class := classOf(pg); {
+	case pg.Code == codeReadOnly:
+		s.pool.Reset() // pooled connections may still lead to a demoted primary
+		return &worker.UnavailableError{Cause: cause}
+	case class == classConnection, class == classResources, class == classSystem, strings.HasPrefix(pg.Code, "57P"):
+		return &worker.UnavailableError{Cause: cause}
+	case class == classRollback:
+		return &worker.StateMovedError{Cause: cause}
+	case pg.Code == codeDuplicateStatement, pg.Code == codeNoStatement:
+		return &worker.MisconfiguredError{Cause: cause, Fix: "Named prepared statements do not work through " +
+			"PgBouncer's transaction mode. Remove default_query_exec_mode from the URL, and do not call Prepare."}
+	}
+	return nil
+}
+
+// commitFailed returns the store error for a handler's statement that has failed in the commit: one
+// that was queued, or a deferred constraint.
+func (s *Store) commitFailed(pg *pgconn.PgError) error {
+	if err := s.serverFault(pg); err != nil {
+		return err
+	}
+
+	switch {
+	case pg.Code == codeLockTimeout:
+		return fmt.Errorf("%w: %w", worker.ErrLocked, pg)
+	case classOf(pg) == classDataException:
+		return invalidValue(pg)
+	}
+	return &worker.UncertainError{Reason: reason.HandlerError, Cause: pg,
+		Detail: fmt.Sprintf("A statement of the handler failed in the commit: %s. Nothing was stored.", describe(pg))}
+}
+
+// invalidValue returns the error for a data exception, which a retry would only repeat.
+func invalidValue(pg *pgconn.PgError) error {
+	return &worker.UnstorableError{Reason: reason.NeverStorable, Cause: pg, Detail: fmt.Sprintf(
+		"PostgreSQL rejected a statement of the handler: %s. Nothing was stored. Look up the SQLSTATE, then correct "+
+			"the message or the handler.", describe(pg))}
+}
+
+// describe names a server error without its detail, which quotes rows.
+func describe(pg *pgconn.PgError) string {
+	text := fmt.Sprintf("%s (SQLSTATE %s", pg.Message, pg.Code)
+	for _, part := range [][2]string{{"table", pg.TableName}, {"column", pg.ColumnName}, {"constraint", pg.ConstraintName}} {
+		if part[1] != "" {
+			text += fmt.Sprintf(", %s %s", part[0], part[1])
+		}
+	}
+	return text + ")"
+}
+
+// invalidEffects returns the error for a handler that has misused the store.
+func invalidEffects(what string) error {
+	return &worker.UnstorableError{
+		Reason: reason.InvalidEffects,
+		Detail: "The handler " + what + ". Nothing was stored. Fix the handler, and reprocess this message.",
+	}
+}

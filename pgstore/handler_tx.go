@@ -1,0 +1,198 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// A handlerTx is the [pgx.Tx] that a handler gets, or one of its savepoints. Each call borrows the
+// connection from the session, so none can reach it after the run.
+type handlerTx struct {
+	session   *session
+	tx        pgx.Tx
+	savepoint bool
+}
+
+var errWorkerEnds = errors.New("pgstore: the worker commits or rolls back the transaction. Return from the " +
+	"handler instead, or use Begin for a savepoint")
+
+// borrowing makes a call that is over when it returns.
+func borrowing[T any](t *handlerTx, call func() (T, error)) (value T, err error) {
+	done, err := t.session.borrow()
+	if err != nil {
+		return value, err
+	}
+	defer done()
+
+	value, err = call()
+	return value, withholdArgument(err)
+}
+
+func (t *handlerTx) Begin(ctx context.Context) (pgx.Tx, error) {
+	return borrowing(t, func() (pgx.Tx, error) {
+		tx, err := t.tx.Begin(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return &handlerTx{session: t.session, tx: tx, savepoint: true}, nil
+	})
+}
+
+func (t *handlerTx) Commit(ctx context.Context) error   { return t.endSavepoint(ctx, t.tx.Commit) }
+func (t *handlerTx) Rollback(ctx context.Context) error { return t.endSavepoint(ctx, t.tx.Rollback) }
+
+func (t *handlerTx) endSavepoint(ctx context.Context, end func(context.Context) error) error {
+	if !t.savepoint {
+		return errWorkerEnds
+	}
+
+	_, err := borrowing(t, func() (struct{}, error) { return struct{}{}, end(ctx) })
+	return err
+}
+
+func (t *handlerTx) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	return borrowing(t, func() (pgconn.CommandTag, error) { return t.tx.Exec(ctx, sql, args...) })
+}
+
+func (t *handlerTx) Prepare(ctx context.Context, name, sql string) (*pgconn.StatementDescription, error) {
+	return borrowing(t, func() (*pgconn.StatementDescription, error) { return t.tx.Prepare(ctx, name, sql) })
+}
+
+func (t *handlerTx) CopyFrom(
+	ctx context.Context,
+	table pgx.Identifier,
+	columns []string,
+	source pgx.CopyFromSource,
+) (int64, error) {
+	return borrowing(t, func() (int64, error) { return t.tx.CopyFrom(ctx, table, columns, source) })
+}
+
+func (t *handlerTx) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	done, err := t.session.borrow()
+	if err != nil {
+		rows, _ := failedBatch(err).Query() //nolint:sqlclosecheck // they are closed, and report err
+		return rows, err
+	}
+
+	rows, err := t.tx.Query(ctx, sql, args...) //nolint:sqlclosecheck // the caller closes them
+	borrowed := &borrowedRows{Rows: rows, done: done}
+	if err != nil {
+		borrowed.Close()
+	}
+	return borrowed, withholdArgument(err)
+}
+
+func (t *handlerTx) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
+	done, err := t.session.borrow()
+	if err != nil {
+		return failedBatch(err).QueryRow()
+	}
+	return borrowedRow{row: t.tx.QueryRow(ctx, sql, args...), done: done}
+}
+
+func (t *handlerTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	done, err := t.session.borrow()
+	if err != nil {
+		return failedBatch(err)
+	}
+	return borrowedBatch{BatchResults: t.tx.SendBatch(ctx, b), done: done}
+}
+
+// Conn returns nil after the run.
+func (t *handlerTx) Conn() *pgx.Conn {
+	if !t.session.expose() {
+		return nil
+	}
+	return t.tx.Conn()
+}
+
+// LargeObjects returns an unusable value after the run.
+func (t *handlerTx) LargeObjects() pgx.LargeObjects {
+	if !t.session.expose() {
+		return pgx.LargeObjects{}
+	}
+	return t.tx.LargeObjects()
+}
+
+func failedBatch(err error) pgx.BatchResults { return pgx.FailedBatchResults(&pgx.Batch{}, err) }
+
+// borrowedRows hold the connection until they are closed.
+type borrowedRows struct {
+	pgx.Rows
+
+	done func()
+}
+
+func (r *borrowedRows) Close() {
+	r.Rows.Close()
+	r.done()
+}
+
+func (r *borrowedRows) Next() bool {
+	if r.Rows.Next() {
+		return true
+	}
+
+	r.done()
+	return false
+}
+
+// Scan gives up the connection after an error, which closes the rows.
+func (r *borrowedRows) Scan(dest ...any) error {
+	err := r.Rows.Scan(dest...)
+	if r.Rows.Err() != nil {
+		r.Close()
+	}
+	return err
+}
+
+func (r *borrowedRows) Err() error { return withholdArgument(r.Rows.Err()) }
+
+// A borrowedRow holds the connection until it is scanned.
+type borrowedRow struct {
+	row  pgx.Row
+	done func()
+}
+
+func (r borrowedRow) Scan(dest ...any) error {
+	defer r.done()
+	return withholdArgument(r.row.Scan(dest...))
+}
+
+// A borrowedBatch holds the connection until it is closed.
+type borrowedBatch struct {
+	pgx.BatchResults
+
+	done func()
+}
+
+func (b borrowedBatch) Exec() (pgconn.CommandTag, error) {
+	tag, err := b.BatchResults.Exec()
+	return tag, withholdArgument(err)
+}
+
+func (b borrowedBatch) Close() error {
+	defer b.done()
+	return withholdArgument(b.BatchResults.Close())
+}
+
+// unencodable matches the text with which pgx quotes an argument that does not fit its parameter.
+var unencodable = regexp.MustCompile(`(?s)failed to encode args\[(\d+)\]`)
+
+// withholdArgument replaces an error that quotes an argument, and returns any other as it is.
+func withholdArgument(err error) error {
+	if err == nil {
+		return nil
+	}
+
+	match := unencodable.FindStringSubmatch(err.Error())
+	if match == nil {
+		return err
+	}
+	return fmt.Errorf("pgstore: args[%s] does not fit the type of its parameter", match[1])
+}

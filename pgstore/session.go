@@ -1,0 +1,185 @@
+package pgstore
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/orderworker/orderworker/worker"
+)
+
+// A session is the connection of an open transaction. It passes from the handler to the commit and
+// back to the pool, and makes sure that only one of them has it: a handler may leave rows open,
+// start goroutines, or ignore its timeout.
+type session struct {
+	conn   conn
+	socket net.Conn
+	tx     pgx.Tx
+	// closed is called once the connection is given up.
+	closed func()
+
+	mu    sync.Mutex
+	owner owner
+	// busy counts the calls in progress and the results that are not closed.
+	busy int
+	// exposed is true if the handler has taken a handle whose use cannot be tracked.
+	exposed bool
+}
+
+// An owner is who may use the connection of a session.
+type owner int
+
+const (
+	ownerHandler owner = iota
+	ownerStore
+	ownerNone
+)
+
+func newSession(c conn, closed func()) *session {
+	return &session{conn: c, socket: c.Conn.Conn().PgConn().Conn(), closed: closed}
+}
+
+func (s *session) handlerTx() pgx.Tx { return &handlerTx{session: s, tx: s.tx} }
+
+// borrow lets the handler use the connection until it calls done, which may be called repeatedly.
+func (s *session) borrow() (done func(), err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	switch {
+	case s.owner != ownerHandler:
+		return nil, errFinished
+	case s.busy > 0:
+		return nil, errors.New("pgstore: the transaction is busy: close the rows or batch of the previous statement first")
+	case s.conn.Conn.Conn().PgConn().TxStatus() == statusIdle: // further statements would commit on their own
+		return nil, errEndedByHandler
+	}
+
+	s.busy++
+	return sync.OnceFunc(func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.busy--
+	}), nil
+}
+
+// expose reports whether the handler may take an untracked handle, and records that it has.
+func (s *session) expose() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.exposed = s.exposed || s.owner == ownerHandler
+	return s.owner == ownerHandler
+}
+
+// A connState is the condition in which a handler has left its connection.
+type connState struct {
+	busy, closed bool
+	status       byte
+	failure      *pgconn.PgError
+}
+
+// end takes the connection from the handler.
+func (s *session) end() connState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	state := connState{busy: s.busy > 0, closed: s.owner == ownerNone, failure: s.conn.events.failure.Load()}
+	if state.closed {
+		return state
+	}
+
+	s.owner = ownerStore
+	if !state.busy {
+		pg := s.conn.Conn.Conn().PgConn()
+		state.busy = pg.IsBusy()
+		state.closed = pg.IsClosed()
+		state.status = pg.TxStatus()
+	}
+	return state
+}
+
+// commit calls send with the connection, and then closes the session.
+func (s *session) commit(send func(conn) error) error {
+	s.mu.Lock()
+	usable := s.owner == ownerStore && s.busy == 0
+	if usable {
+		s.busy++
+	}
+	s.mu.Unlock()
+
+	if !usable {
+		return &worker.StateMovedError{Cause: errFinished}
+	}
+
+	defer s.close()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.busy--
+	}()
+	return send(s.conn)
+}
+
+// close rolls back and gives up the connection. One that the handler can still reach never returns
+// to the pool: its socket is closed, which is safe beside a call in progress.
+func (s *session) close() {
+	s.mu.Lock()
+	open, shared := s.owner != ownerNone, s.busy > 0 || s.exposed
+	s.owner = ownerNone
+	s.mu.Unlock()
+
+	if !open {
+		return
+	}
+	defer s.closed()
+
+	if shared {
+		_ = s.socket.Close() // the server rolls back either way
+		s.conn.Hijack()
+		return
+	}
+	s.conn.release()
+}
+
+// judgeRun returns [worker.TxState.Err] for a handler that has returned e and err. The state of the
+// connection decides, because a handler may swallow an error or pass it off as a rejection.
+func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
+	pg := state.failure
+	switch {
+	case state.closed && pg != nil:
+		return &worker.UnavailableError{Cause: fmt.Errorf("pgstore: the connection was closed: %w", pg)}
+	case state.closed:
+		return &worker.UnavailableError{Cause: errors.New("pgstore: the connection was lost during the handler's run")}
+	case state.busy && err == nil:
+		return invalidEffects("returned while a statement was in progress. Close rows and batches, and scan each QueryRow")
+	case state.status == statusIdle:
+		return errEndedByHandler
+	case state.status != statusFailed && !state.busy, pg == nil:
+		return nil
+	}
+
+	if fault := s.serverFault(pg); fault != nil {
+		return fault
+	}
+
+	// Only an error about the message's own data is a reason to reject or ignore it.
+	_, rejected := errors.AsType[*worker.RejectError](err)
+	aboutData := classOf(pg) == classIntegrity || classOf(pg) == classDataException || pg.Code == codeRaised
+	switch {
+	case aboutData && (rejected || err == nil && e.Ignored() != ""):
+		return nil
+	case classOf(pg) == classDataException:
+		return invalidValue(pg)
+	case rejected:
+		return fmt.Errorf("it rejected the message after a statement had failed: %w", pg)
+	case err == nil:
+		return fmt.Errorf("it returned no error, but a statement had failed and aborted the transaction. Return that "+
+			"error, or use a savepoint: %w", pg)
+	}
+	return err
+}

@@ -1,0 +1,345 @@
+package pgstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/orderworker/orderworker/worker"
+)
+
+// A transaction is the work of one run. It opens on the handler's first call of [Tx], with one batch
+// that begins, locks the partition and inserts the inbox record. A copy of the message then waits on
+// that row, and a duplicate is found before the handler has done anything. A second batch commits.
+//
+// If the handler only queues statements, it never opens, and the commit is the only batch.
+type transaction struct {
+	store   *Store
+	message worker.Commit
+	// deadline is when the run times out.
+	deadline time.Time
+
+	// opening admits one call of open at a time.
+	opening sync.Mutex
+
+	mu       sync.Mutex
+	queued   []*pgx.QueuedQuery
+	finished bool // the handler may no longer use it
+	// After an attempt to open, exactly one of these is set.
+	session  *session
+	existing *worker.Record
+	failure  error
+}
+
+// Begin implements [worker.TxStore].
+func (s *Store) Begin(ctx context.Context, c worker.Commit) worker.Tx {
+	return &transaction{store: s, message: c, deadline: time.Now().Add(remaining(ctx))}
+}
+
+const (
+	// keyTimeout is how long a message waits for the transaction of a copy.
+	keyTimeout = 2 * time.Second
+	// idleMargin is how long after its deadline the server ends the transaction of a frozen worker.
+	// It leaves time for the commit.
+	idleMargin = 15 * time.Second
+)
+
+// insertRecord takes the key, unless it has a record other than a released claim. It locks that
+// record, as [selectReplicatedRecord] does.
+const insertRecord = `INSERT INTO {schema}.inbox AS inbox ` + inboxColumns + ` VALUES (` + inboxValues + `)
+	ON CONFLICT (id) DO UPDATE SET ` + inboxColumns + ` = (` + inboxValues + `) WHERE inbox.released`
+
+const updateRecord = `UPDATE {schema}.inbox SET ` + inboxColumns + ` = (` + inboxValues + `) WHERE id = $1`
+
+// A handler's own COMMIT would store the inbox record without the rest of the work, and its ROLLBACK
+// would drop the record. A held cursor prevents both: committing evaluates it, which fails, and only
+// the original transaction can close it.
+const (
+	sealName    = "orderworker_seal"
+	sealSetting = "only the worker may commit"
+	openSeal    = `DECLARE ` + sealName + ` CURSOR WITH HOLD FOR SELECT current_setting('` + sealSetting + `')`
+	closeSeal   = `CLOSE ` + sealName
+)
+
+var (
+	errEndedByHandler = invalidEffects("ended its transaction with SQL. Use savepoints instead")
+	errDuplicate      = errors.New("pgstore: the message's key has an inbox record")
+	errFinished       = fmt.Errorf("pgstore: the handler's run has ended: %w", pgx.ErrTxClosed)
+)
+
+// endedByHandler reports whether an error comes from the seal.
+func endedByHandler(pg *pgconn.PgError) bool {
+	return strings.Contains(pg.Message, sealSetting) || pg.Code == codeNoCursor && strings.Contains(pg.Message, sealName)
+}
+
+// open returns the handler's view of the transaction, which it opens on the first call.
+func (t *transaction) open(ctx context.Context) (pgx.Tx, error) {
+	t.opening.Lock()
+	defer t.opening.Unlock()
+
+	if tx, err := t.opened(); tx != nil || err != nil {
+		return tx, err
+	}
+
+	ctx, cancel := context.WithDeadline(ctx, t.deadline)
+	defer cancel()
+	session, existing, err := t.connect(ctx)
+
+	t.mu.Lock()
+	late := t.finished
+	if !late {
+		t.session = session
+		t.existing = existing
+		t.failure = err
+	}
+	t.mu.Unlock()
+
+	if late && session != nil {
+		session.close()
+	}
+	return t.opened()
+}
+
+// opened returns the result of the attempt to open, or nothing if there has been none.
+func (t *transaction) opened() (pgx.Tx, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	switch {
+	case t.finished:
+		return nil, errFinished
+	case t.existing != nil:
+		return nil, errDuplicate
+	case t.session != nil:
+		return t.session.handlerTx(), nil
+	}
+	return nil, t.failure
+}
+
+// connect begins the transaction, or returns the record that is in its way.
+func (t *transaction) connect(ctx context.Context) (*session, *worker.Record, error) {
+	s := t.store
+	if err := s.enter(ctx); err != nil {
+		return nil, nil, err
+	}
+
+	c, err := s.acquire(ctx)
+	if err != nil {
+		s.leave()
+		return nil, nil, err
+	}
+
+	session := newSession(c, s.leave)
+	taken, err := t.begin(ctx, session)
+	if err == nil && taken {
+		return session, nil, nil
+	}
+	defer session.close()
+
+	var existing *worker.Record
+	if err == nil {
+		existing, err = t.readExisting(ctx, c)
+	}
+	if err != nil {
+		return nil, nil, s.failed(err)
+	}
+	return nil, existing, nil
+}
+
+// begin sends the opening batch, and reports whether the message has its key.
+func (t *transaction) begin(ctx context.Context, session *session) (taken bool, err error) {
+	s := t.store
+
+	var b pgx.Batch
+	b.BeginTx(pgx.TxOptions{IsoLevel: s.opts.Isolation})
+	b.Queue(`SELECT set_config('idle_in_transaction_session_timeout', $1, true), set_config('lock_timeout', $2, true)`,
+		milliseconds(time.Until(t.deadline)+idleMargin), milliseconds(t.lockTimeout(ctx)))
+	t.queuePrologue(&b)
+
+	taken = t.message.Claim != nil
+	if !taken {
+		b.Queue(s.qualify(insertRecord), s.committedRow(t.message).args()...).Exec(func(tag pgconn.CommandTag) error {
+			taken = tag.RowsAffected() > 0
+			return nil
+		})
+	}
+	b.Queue(`SET LOCAL lock_timeout TO DEFAULT`)
+
+	results := session.conn.SendBatch(ctx, &b)
+	session.tx = results.Tx()
+	err = results.Close()
+	return taken, err
+}
+
+// lockTimeout returns how long to wait for the partition and the key. Waiting for a partition is
+// the normal way to take turns, so it may take longer.
+func (t *transaction) lockTimeout(ctx context.Context) time.Duration {
+	half := remaining(ctx) / 2
+	if t.partitioned() {
+		return half
+	}
+	return min(keyTimeout, half)
+}
+
+func (t *transaction) partitioned() bool { return t.message.PartitionKey() != t.message.DocumentID }
+
+// queuePrologue adds what precedes the inbox record and the handler's statements. Every transaction
+// locks the partition before the key, so two of them cannot deadlock on those.
+func (t *transaction) queuePrologue(b *pgx.Batch) {
+	if t.partitioned() {
+		b.Queue(`SELECT pg_advisory_xact_lock($1)`, lockKey(t.store.opts.Schema, t.message.Partition))
+	}
+	b.Queue(openSeal)
+}
+
+// lockKey returns the advisory lock of a name within a schema. Releases run side by side, so the
+// derivation must not change.
+func lockKey(schema, name string) int64 {
+	sum := sha256.Sum256([]byte(schema + "\x00" + name))
+	return int64(binary.BigEndian.Uint64(sum[:])) //nolint:gosec // any 64 bits will do
+}
+
+// readExisting reads the record that the opening batch has locked. It commits, so that the answer
+// waits for the standby.
+func (t *transaction) readExisting(ctx context.Context, c conn) (existing *worker.Record, err error) {
+	id := t.message.DocumentID
+
+	var b pgx.Batch
+	b.Queue(t.store.qualify(selectRecord), id).QueryRow(func(row pgx.Row) (err error) {
+		existing, err = scanRecord(id, row)
+		return err
+	})
+	b.Queue(closeSeal)
+	b.Queue("COMMIT")
+
+	err = c.confirmed(c.SendBatch(ctx, &b).Close())
+	if err == nil && existing == nil {
+		err = errKeyChanged
+	}
+	return existing, err
+}
+
+// queue adds a statement for the commit.
+func (t *transaction) queue(sql string, args []any) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if t.finished {
+		return errFinished
+	}
+	t.queued = append(t.queued, &pgx.QueuedQuery{SQL: sql, Arguments: args})
+	return nil
+}
+
+// queueWork adds the handler's queued statements, which come last in a commit.
+func (t *transaction) queueWork(b *commitBatch) {
+	b.work = b.Len()
+	for _, q := range t.queued {
+		b.Queue(q.SQL, q.Arguments...)
+	}
+	b.Queue(closeSeal)
+}
+
+// Finish implements [worker.Tx].
+func (t *transaction) Finish(e worker.Effects, err error) worker.TxState {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.finished = true
+
+	state := worker.TxState{
+		Used:     t.session != nil || len(t.queued) > 0,
+		Open:     t.session != nil,
+		Existing: t.existing,
+		Err:      t.failure,
+	}
+	if t.session != nil {
+		state.Err = t.store.judgeRun(t.session.end(), e, err)
+	}
+	return state
+}
+
+// Commit implements [worker.Tx].
+func (t *transaction) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+	s := t.store
+	if t.session != nil {
+		return t.commitOpen(ctx, c)
+	}
+
+	if err := s.enter(ctx); err != nil {
+		return worker.Outcome{}, err
+	}
+	defer s.leave()
+	return s.commit(ctx, c, t)
+}
+
+func (t *transaction) commitOpen(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+	if err := checkCommit(c); err != nil {
+		return worker.Outcome{}, err
+	}
+
+	s, row := t.store, t.store.committedRow(c)
+	var b commitBatch
+	b.limit(ctx)
+
+	switch {
+	case c.Claim != nil:
+		b.Queue(s.qualify(writeRecord), row.args(c.Claim.ETag)...)
+	case len(row.outcome) > 0 || row.record != s.committedRow(t.message).record:
+		b.Queue(s.qualify(updateRecord), row.args()...)
+	}
+	s.queueOutbox(&b.Batch, c)
+	t.queueWork(&b)
+
+	const calls = 2 // with the opening batch
+	err := t.session.commit(func(conn conn) error { return s.send(ctx, conn, &b) })
+	if !errors.Is(err, errKeyTaken) && !isAmbiguous(err) {
+		return worker.Outcome{Created: err == nil, Calls: calls}, err
+	}
+
+	// The commit cannot be repeated, but the record may show how it has ended.
+	o := worker.Outcome{Calls: calls + 1}
+	r, lookupErr := s.find(ctx, c.DocumentID)
+	switch {
+	case lookupErr == nil && r != nil && (r.Claim == nil || r.Attempt != c.Attempt && !isAmbiguous(err)):
+		o.Existing = r
+		return o, nil
+	case isAmbiguous(err):
+		return o, err
+	case lookupErr != nil:
+		return o, lookupErr
+	}
+	return o, &worker.StateMovedError{Cause: errors.New("a renewal of its claim had no response")}
+}
+
+// Close implements [worker.Tx].
+func (t *transaction) Close() {
+	t.mu.Lock()
+	t.finished = true
+	session := t.session
+	t.mu.Unlock()
+
+	if session != nil {
+		session.close()
+	}
+}
+
+// enter waits until a handler's statements may use a connection.
+func (s *Store) enter(ctx context.Context) error {
+	select {
+	case s.transactions <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return &worker.UnavailableError{Cause: fmt.Errorf(
+			"pgstore: all %d connections for transactions stayed in use: %w", cap(s.transactions), ctx.Err())}
+	}
+}
+
+func (s *Store) leave() { <-s.transactions }

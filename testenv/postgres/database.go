@@ -62,8 +62,8 @@ func withDatabase(serverURL, name string) (string, error) {
 	return u.String(), nil
 }
 
-// Via returns a URL of this package with another host and port, such as those of a standby or a
-// [PgBouncer]. It panics if databaseURL is not a URL.
+// Via returns a URL of this package with another host and port, such as those of a [Standby], a
+// [Proxy] or a [PgBouncer]. It panics if databaseURL is not a URL.
 func Via(databaseURL, addr string) string {
 	u, err := url.Parse(databaseURL)
 	if err != nil || u.Host == "" {

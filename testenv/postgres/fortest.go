@@ -57,6 +57,14 @@ func (s *Server) PgBouncerForTest(t TB, settings ...string) *PgBouncer {
 	return b
 }
 
+// ProxyForTest is [StartProxy] in the manner of [StartForTest].
+func ProxyForTest(t TB, target string) *Proxy {
+	t.Helper()
+	p, err := StartProxy(target)
+	closeAfter(t, p, err)
+	return p
+}
+
 func closeAfter(t TB, c io.Closer, startErr error) {
 	t.Helper()
 	Require(t, startErr)

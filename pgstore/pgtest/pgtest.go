@@ -13,7 +13,8 @@
 //
 // The databases are on the server that POSTGRES_TEST_URL names, whose role needs CREATEDB. Without
 // that variable, the first call starts a server on the loopback interface, which ends with the test
-// binary. If there is no PostgreSQL to start, the test is skipped, or fails if POSTGRES_REQUIRED is 1.
+// binary. It uses an installed PostgreSQL, or downloads one. If neither is possible, the test is
+// skipped, or fails if POSTGRES_REQUIRED is 1.
 package pgtest
 
 import (

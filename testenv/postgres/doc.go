@@ -7,7 +7,11 @@
 //	server.Crash()
 //	err = server.Restart(t.Context())
 //
-// The programs are those of an installed PostgreSQL 15 or later. Under root they run as an
-// unprivileged user. However the calling process ends, its servers stop and their files are removed.
-// That relies on a Unix shell, so on Windows [Start] returns [ErrUnavailable].
+// The programs are those of an installed PostgreSQL 15 or later. Without one, a build with a pinned
+// checksum is downloaded from Maven Central into the user's cache directory. POSTGRES_TEST_BIN
+// selects a directory of programs or "download", and POSTGRES_TEST_MIRROR replaces Maven Central.
+//
+// Under root, servers run as an unprivileged user. However the calling process ends, its servers
+// stop and their files are removed. That relies on a Unix shell, so on Windows [Start] returns
+// [ErrUnavailable].
 package postgres

@@ -43,7 +43,7 @@ type Server struct {
 }
 
 // Start starts an empty server on a free port. ctx bounds only the start. The error wraps
-// [ErrUnavailable] if this machine has no PostgreSQL.
+// [ErrUnavailable] if this machine has no PostgreSQL and cannot download it.
 func Start(ctx context.Context, o Options) (*Server, error) {
 	w, err := sharedWorkspace(ctx)
 	if err != nil {

@@ -59,12 +59,7 @@ func newWorkspace(ctx context.Context) (*workspace, error) {
 		return nil, err
 	}
 
-	bin, err := findBinaries(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	w := &workspace{bin: bin, password: rand.Text(), user: unprivileged()}
+	w := &workspace{password: rand.Text(), user: unprivileged()}
 	if err := w.create(); err != nil {
 		return nil, err
 	}
@@ -130,8 +125,14 @@ func (w *workspace) canEnter(dir string) bool {
 	}
 }
 
-// initialize creates the template.
+// initialize finds the programs and creates the template.
 func (w *workspace) initialize(ctx context.Context) error {
+	bin, err := w.findBinaries(ctx)
+	if err != nil {
+		return err
+	}
+	w.bin = bin
+
 	dir, err := w.newDir()
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/orderworker/orderworker/internal/tokenerror"
@@ -146,4 +147,13 @@ func invalidEffects(what string) error {
 		Reason: reason.InvalidEffects,
 		Detail: "The handler " + what + ". Nothing was stored. Fix the handler, and reprocess this message.",
 	}
+}
+
+// unsendable returns why the arguments of a batch do not fit its statements, or nil for any other
+// error. pgx closes the connection then, although the server is not at fault.
+func unsendable(err error) error {
+	if e, ok := errors.AsType[pgx.ErrPreprocessingBatch](err); ok && strings.Contains(e.Error(), "(build)") {
+		return withholdValues(e.Unwrap())
+	}
+	return nil
 }

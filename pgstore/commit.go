@@ -207,6 +207,11 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 		return nil
 	}
 
+	if cause := unsendable(err); cause != nil {
+		return invalidEffects("queued a statement that cannot be sent: " + cause.Error())
+	}
+
+	err = withholdValues(err)
 	unprepared, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
 	if early {
 		done = slices.IndexFunc(b.QueuedQueries, func(q *pgx.QueuedQuery) bool { return q.SQL == unprepared.SQL() })
@@ -216,15 +221,13 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 
 	pg, answered := errors.AsType[*pgconn.PgError](err)
 	switch {
-	case closed || !answered && !early || ctx.Err() != nil:
+	case closed || !answered || ctx.Err() != nil:
 		// Even an error that ends the connection may follow the commit.
 		return &worker.UnavailableError{Ambiguous: !early, Cause: fmt.Errorf("pgstore: %w", err)}
-	case !handlers && answered && pg.Code == codeUniqueViolation && pg.TableName == "inbox":
+	case !handlers && pg.Code == codeUniqueViolation && pg.TableName == "inbox":
 		return errKeyTaken
 	case !handlers:
 		return s.failed(err)
-	case !answered:
-		return invalidEffects("queued a statement that cannot be sent: " + withholdArgument(errors.Unwrap(unprepared)).Error())
 	case endedByHandler(pg):
 		return errEndedByHandler
 	}

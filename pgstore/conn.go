@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -40,7 +39,7 @@ const eventsKey = "orderworker"
 func observe(c *pgconn.Config) {
 	keepOpen := c.OnPgError
 	c.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
-		withholdValue(err)
+		withholdMessage(err)
 		if events, ok := conn.CustomData()[eventsKey].(*serverEvents); ok && err.Code != codeInFailedTransaction {
 			events.failure.Store(err)
 		}
@@ -51,15 +50,6 @@ func observe(c *pgconn.Config) {
 		if events, ok := conn.CustomData()[eventsKey].(*serverEvents); ok && n.Routine == "SyncRepWaitForLSN" {
 			events.unreplicated.Store(true)
 		}
-	}
-}
-
-// withholdValue moves the message of a data exception, which quotes the value, to its detail. The
-// text of the error ends up in logs and dead letters.
-func withholdValue(err *pgconn.PgError) {
-	if classOf(err) == classDataException {
-		err.Detail = strings.TrimSpace(err.Message + "\n" + err.Detail)
-		err.Message = "a value is invalid for its type or column"
 	}
 }
 

@@ -3,8 +3,6 @@ package pgstore
 import (
 	"context"
 	"errors"
-	"fmt"
-	"regexp"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -30,7 +28,7 @@ func borrowing[T any](t *handlerTx, call func() (T, error)) (value T, err error)
 	defer done()
 
 	value, err = call()
-	return value, withholdArgument(err)
+	return value, withholdValues(err)
 }
 
 func (t *handlerTx) Begin(ctx context.Context) (pgx.Tx, error) {
@@ -84,7 +82,7 @@ func (t *handlerTx) Query(ctx context.Context, sql string, args ...any) (pgx.Row
 	if err != nil {
 		borrowed.Close()
 	}
-	return borrowed, withholdArgument(err)
+	return borrowed, withholdValues(err)
 }
 
 func (t *handlerTx) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
@@ -100,7 +98,7 @@ func (t *handlerTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResult
 	if err != nil {
 		return failedBatch(err)
 	}
-	return borrowedBatch{BatchResults: t.tx.SendBatch(ctx, b), done: done}
+	return borrowedBatch{BatchResults: t.tx.SendBatch(ctx, b), session: t.session, done: done}
 }
 
 // Conn returns nil after the run.
@@ -151,7 +149,7 @@ func (r *borrowedRows) Scan(dest ...any) error {
 	return err
 }
 
-func (r *borrowedRows) Err() error { return withholdArgument(r.Rows.Err()) }
+func (r *borrowedRows) Err() error { return withholdValues(r.Rows.Err()) }
 
 // A borrowedRow holds the connection until it is scanned.
 type borrowedRow struct {
@@ -161,38 +159,37 @@ type borrowedRow struct {
 
 func (r borrowedRow) Scan(dest ...any) error {
 	defer r.done()
-	return withholdArgument(r.row.Scan(dest...))
+	return withholdValues(r.row.Scan(dest...))
 }
 
 // A borrowedBatch holds the connection until it is closed.
 type borrowedBatch struct {
 	pgx.BatchResults
 
-	done func()
+	session *session
+	done    func()
 }
 
 func (b borrowedBatch) Exec() (pgconn.CommandTag, error) {
 	tag, err := b.BatchResults.Exec()
-	return tag, withholdArgument(err)
+	return tag, withholdValues(err)
+}
+
+func (b borrowedBatch) Query() (pgx.Rows, error) {
+	rows, err := b.BatchResults.Query() //nolint:sqlclosecheck // the caller closes them
+	return &borrowedRows{Rows: rows, done: func() {}}, withholdValues(err)
+}
+
+func (b borrowedBatch) QueryRow() pgx.Row {
+	return borrowedRow{row: b.BatchResults.QueryRow(), done: func() {}}
 }
 
 func (b borrowedBatch) Close() error {
 	defer b.done()
-	return withholdArgument(b.BatchResults.Close())
-}
 
-// unencodable matches the text with which pgx quotes an argument that does not fit its parameter.
-var unencodable = regexp.MustCompile(`(?s)failed to encode args\[(\d+)\]`)
-
-// withholdArgument replaces an error that quotes an argument, and returns any other as it is.
-func withholdArgument(err error) error {
-	if err == nil {
-		return nil
+	err := b.BatchResults.Close()
+	if cause := unsendable(err); cause != nil {
+		b.session.blameHandler(cause)
 	}
-
-	match := unencodable.FindStringSubmatch(err.Error())
-	if match == nil {
-		return err
-	}
-	return fmt.Errorf("pgstore: args[%s] does not fit the type of its parameter", match[1])
+	return withholdValues(err)
 }

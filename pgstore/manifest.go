@@ -20,7 +20,8 @@ func (s *Store) ReadManifest(ctx context.Context, n int) (entry []byte, err erro
 
 // CreateManifest implements [worker.ManifestStore].
 func (s *Store) CreateManifest(ctx context.Context, n int, entry []byte) error {
-	_, err := s.exec(ctx, `INSERT INTO {schema}.manifest VALUES ($1, $2::json) ON CONFLICT DO NOTHING`, n, string(entry))
+	_, err := s.exec(ctx, `INSERT INTO {schema}.manifest (number, entry) VALUES ($1, $2::json) ON CONFLICT DO NOTHING`,
+		n, string(entry))
 	return err
 }
 

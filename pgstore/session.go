@@ -28,6 +28,8 @@ type session struct {
 	busy int
 	// exposed is true if the handler has taken a handle whose use cannot be tracked.
 	exposed bool
+	// misuse is why the handler's own call has closed the connection, or nil.
+	misuse error
 }
 
 // An owner is who may use the connection of a session.
@@ -76,11 +78,18 @@ func (s *session) expose() bool {
 	return s.owner == ownerHandler
 }
 
+func (s *session) blameHandler(cause error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.misuse = cause
+}
+
 // A connState is the condition in which a handler has left its connection.
 type connState struct {
 	busy, closed bool
 	status       byte
 	failure      *pgconn.PgError
+	misuse       error
 }
 
 // end takes the connection from the handler.
@@ -88,7 +97,12 @@ func (s *session) end() connState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	state := connState{busy: s.busy > 0, closed: s.owner == ownerNone, failure: s.conn.events.failure.Load()}
+	state := connState{
+		busy:    s.busy > 0,
+		closed:  s.owner == ownerNone,
+		failure: s.conn.events.failure.Load(),
+		misuse:  s.misuse,
+	}
 	if state.closed {
 		return state
 	}
@@ -151,6 +165,8 @@ func (s *session) close() {
 func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 	pg := state.failure
 	switch {
+	case state.closed && state.misuse != nil:
+		return fmt.Errorf("a batch could not be sent: %w", state.misuse)
 	case state.closed && pg != nil:
 		return &worker.UnavailableError{Cause: fmt.Errorf("pgstore: the connection was closed: %w", pg)}
 	case state.closed:

@@ -54,6 +54,8 @@ func (t *transaction) finishTx(ctx context.Context, u *run) *result {
 		u.readFailed()
 		u.err = state.Err
 		return t.txFailed(ctx, state.Err)
+	case state.Used && u.err == nil && u.effects.withoutRecord:
+		return invalidEffects(ctx, errors.New("WithoutRecord, but the work in its transaction needs an inbox record"))
 	}
 
 	u.effects.resolved = u.effects.resolved || state.Used

@@ -4,7 +4,8 @@
 //		store := pgtest.Store(t, "CREATE TABLE invoices (order_id text, cents bigint)")
 //		pipeline, err := worker.NewPipeline(worker.Config{}, store, pgstore.Handler(invoice))
 //		...
-//		result := pipeline.Process(t.Context(), &azservicebus.ReceivedMessage{MessageID: "m1", Body: body})
+//		m := &azservicebus.ReceivedMessage{MessageID: "m1", Body: body}
+//		result := pipeline.Process(t.Context(), m)
 //		err = store.Pool().QueryRow(t.Context(), "SELECT sum(cents) FROM invoices").Scan(&cents)
 //	}
 //
@@ -81,7 +82,8 @@ func createDatabase(ctx context.Context) (url string, drop func(context.Context)
 }
 
 // Store returns a migrated store in a new database, and closes it when the test ends. schema holds
-// the SQL statements that create the handler's tables, and may be empty. adjust can change any option.
+// the SQL statements that create the handler's tables, and may be empty. adjust can change any
+// option.
 func Store(t TB, schema string, adjust ...func(*pgstore.Options)) *pgstore.Store {
 	t.Helper()
 	url := URL(t)

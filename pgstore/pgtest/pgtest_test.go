@@ -40,10 +40,11 @@ func TestURL_UsesGivenServerAndDropsDatabase(t *testing.T) {
 	}
 
 	c := admin.Config()
+	keywords := fmt.Sprintf("host=%s port=%d user=%s password=%s dbname=postgres", c.Host, c.Port, c.User, c.Password)
 	for name, url := range map[string]string{
 		"URL":       server.URL(),
 		"Parameter": server.URL() + "&dbname=postgres",
-		"Keywords":  fmt.Sprintf("host=%s port=%d user=%s password=%s dbname=postgres", c.Host, c.Port, c.User, c.Password),
+		"Keywords":  keywords,
 	} {
 		var leftOpen *pgx.Conn
 		t.Run(name, func(t *testing.T) {

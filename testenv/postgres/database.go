@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// CreateDatabase creates an empty database with a random name on any server. serverURL is a URL or a
-// keyword/value string. It returns the same for the new database, and a function that drops the
+// CreateDatabase creates an empty database with a random name on any server. serverURL is a URL or
+// a keyword/value string. It returns the same for the new database, and a function that drops the
 // database even if it is in use.
 func CreateDatabase(ctx context.Context, serverURL string) (string, func(context.Context) error, error) {
 	name := "orderworker_" + strings.ToLower(rand.Text())

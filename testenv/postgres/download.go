@@ -36,7 +36,8 @@ var archives = map[string]archive{
 	"darwin/arm64": {"darwin-arm64v8", "ab698c4486a795d2aa8a158b3a41e1201a77e7ff72a6255094cd5900080853c2"},
 }
 
-// download returns the directory of the downloaded build. Without a cache directory it uses scratch.
+// download returns the directory of the downloaded build. Without a cache directory it uses
+// scratch.
 func download(ctx context.Context, scratch string) (string, error) {
 	a, ok := archives[runtime.GOOS+"/"+runtime.GOARCH]
 	if !ok {

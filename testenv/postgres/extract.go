@@ -31,7 +31,7 @@ func extract(jar []byte, dir string) error {
 	if err != nil {
 		return err
 	}
-	defer compressed.Close()
+	defer func() { _ = compressed.Close() }()
 
 	stream, err := xz.NewReader(bufio.NewReader(compressed))
 	if err != nil {

@@ -17,8 +17,8 @@ type TB interface {
 	Context() context.Context
 }
 
-// Require ends the test if err is not nil. [ErrUnavailable] skips it, unless POSTGRES_REQUIRED is 1.
-// Any other error fails it.
+// Require ends the test if err is not nil. [ErrUnavailable] skips it, unless POSTGRES_REQUIRED is
+// 1. Any other error fails it.
 func Require(t TB, err error) {
 	t.Helper()
 	switch {

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// A PgBouncer pools the superuser's connections to every database of a [Server], in transaction mode.
-// Pass its address to [Via].
+// A PgBouncer pools the superuser's connections to every database of a [Server], in transaction
+// mode. Pass its address to [Via].
 type PgBouncer struct {
 	dir     string
 	port    int
@@ -39,9 +39,9 @@ log_disconnections = 0
 %[4]s
 `
 
-// StartPgBouncer starts PgBouncer in front of s. Each setting is a line of its configuration, such as
-// "default_pool_size = 2". The error wraps [ErrUnavailable] if PgBouncer is not installed. The caller
-// must close it.
+// StartPgBouncer starts PgBouncer in front of s. Each setting is a line of its configuration, such
+// as "default_pool_size = 2". The error wraps [ErrUnavailable] if PgBouncer is not installed. The
+// caller must close it.
 func (s *Server) StartPgBouncer(ctx context.Context, settings ...string) (*PgBouncer, error) {
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {

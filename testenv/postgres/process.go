@@ -187,8 +187,9 @@ func poll(ctx context.Context, done func(context.Context) (bool, error)) error {
 	}
 }
 
-// onFreePort calls listen with free ports until one is not taken in the meantime. The ports are below
-// those that systems give to outgoing connections, so that a crashed server finds its own still free.
+// onFreePort calls listen with free ports until one is not taken in the meantime. The ports are
+// below those that systems give to outgoing connections, so that a crashed server finds its own
+// still free.
 func onFreePort(listen func(port int) error) error {
 	const first, count, attempts = 15000, 15000, 50
 

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A Proxy stands between clients and a server, to add latency and break connections. Pass its address
-// to [Via]. It refuses TLS, because it reads the protocol. It is safe for concurrent use.
+// A Proxy stands between clients and a server, to add latency and break connections. Pass its
+// address to [Via]. It refuses TLS, because it reads the protocol. It is safe for concurrent use.
 type Proxy struct {
 	listener   net.Listener
 	running    sync.WaitGroup
@@ -25,8 +25,8 @@ type Proxy struct {
 	closed bool
 }
 
-// StartProxy starts a proxy on a free loopback port. target is a host and port. The caller must close
-// the proxy.
+// StartProxy starts a proxy on a free loopback port. target is a host and port. The caller must
+// close the proxy.
 func StartProxy(target string) (*Proxy, error) {
 	listener, err := net.Listen("tcp", address(0))
 	if err != nil {
@@ -103,7 +103,8 @@ func (p *Proxy) Cut() {
 	}
 }
 
-// Close stops the proxy and closes its connections. It can be called again. The error is always nil.
+// Close stops the proxy and closes its connections. It can be called again. The error is always
+// nil.
 func (p *Proxy) Close() error {
 	p.mu.Lock()
 	p.closed = true
@@ -115,8 +116,8 @@ func (p *Proxy) Close() error {
 	return nil
 }
 
-// A CommitFault is what happens to a write that executes a COMMIT statement, with all the statements
-// that are pipelined in it. The client always loses its connection without a response.
+// A CommitFault is what happens to a write that executes a COMMIT statement, with all the
+// statements that are pipelined in it. The client always loses its connection without a response.
 type CommitFault int
 
 // The faults.
@@ -140,8 +141,8 @@ type Trap struct {
 	answered bool // set before ended is closed
 }
 
-// FailNextCommit applies a fault to the next commit on any connection. Several traps take one commit
-// each, in order. A statement that commits implicitly does not count.
+// FailNextCommit applies a fault to the next commit on any connection. Several traps take one
+// commit each, in order. A statement that commits implicitly does not count.
 func (p *Proxy) FailNextCommit(fault CommitFault) *Trap {
 	t := &Trap{fault: fault, sprung: make(chan struct{}), released: make(chan struct{}), ended: make(chan struct{})}
 	t.release = sync.OnceFunc(func() { close(t.released) })
@@ -174,8 +175,8 @@ func (t *Trap) Sprung() <-chan struct{} { return t.sprung }
 // server has executed it, whatever the result. It fails if the server's connection ends first, for
 // example through idle_in_transaction_session_timeout.
 //
-// pgx sends a cancel request when it loses a connection. A write that is delivered at that moment may
-// be cancelled.
+// pgx sends a cancel request when it loses a connection. A write that is delivered at that moment
+// may be cancelled.
 func (t *Trap) Deliver(ctx context.Context) error {
 	t.release()
 

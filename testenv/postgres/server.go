@@ -106,7 +106,8 @@ func (s *Server) run(ctx context.Context) error {
 		const statusLine = 7
 		text, _ := os.ReadFile(filepath.Join(s.data(), "postmaster.pid"))
 		lines := strings.Split(string(text), "\n")
-		return len(lines) > statusLine && lines[0] == strconv.Itoa(p.pid) && strings.HasPrefix(lines[statusLine], "ready")
+		return len(lines) > statusLine && lines[0] == strconv.Itoa(p.pid) &&
+			strings.HasPrefix(lines[statusLine], "ready")
 	})
 }
 

@@ -12,8 +12,8 @@ import (
 )
 
 // A Standby is a synchronous replica: its primary confirms a commit only once the standby has it.
-// While the standby is stalled, crashed or closed, commits on the primary wait. It has the primary's
-// databases and password, so [Via] gives its URLs.
+// While the standby is stalled, crashed or closed, commits on the primary wait. It has the
+// primary's databases and password, so [Via] gives its URLs.
 type Standby struct {
 	*Server
 	primary *Server
@@ -59,7 +59,8 @@ func (s *Standby) copy(ctx context.Context, data string) error {
 		}
 
 		err := w.copyTree(s.primary.data(), data, func(name string) bool {
-			return name == "postmaster.pid" || strings.HasPrefix(name, "pg_wal/") && !strings.HasSuffix(name, ".history")
+			streamed := strings.HasPrefix(name, "pg_wal/") && !strings.HasSuffix(name, ".history")
+			return streamed || name == "postmaster.pid"
 		})
 		if err != nil {
 			return err
@@ -111,8 +112,8 @@ func (s *Standby) Resume(ctx context.Context) error {
 	return nil
 }
 
-// Promote makes the standby a primary, which has no standby until [Server.StartStandby] gives it one.
-// For a failover, crash the old primary first.
+// Promote makes the standby a primary, which has no standby until [Server.StartStandby] gives it
+// one. For a failover, crash the old primary first.
 func (s *Standby) Promote(ctx context.Context) error {
 	err := execute(ctx, s.URL(), "SELECT pg_promote(wait => false)")
 	if err == nil {

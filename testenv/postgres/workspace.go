@@ -34,8 +34,8 @@ var shared struct {
 	err       error
 }
 
-// sharedWorkspace prepares the workspace on the first call. It remembers a failure, so that each test
-// does not wait for the same download.
+// sharedWorkspace prepares the workspace on the first call. It remembers a failure, so that each
+// test does not wait for the same download.
 func sharedWorkspace(ctx context.Context) (*workspace, error) {
 	shared.Lock()
 	defer shared.Unlock()
@@ -175,8 +175,8 @@ func (w *workspace) writeFile(path, text string) error {
 	return w.hand(path)
 }
 
-// copyTree copies a directory for the servers' user. It leaves out the files for whose relative path
-// skip returns true, and those that a running server deletes meanwhile.
+// copyTree copies a directory for the servers' user. It leaves out the files for whose relative
+// path skip returns true, and those that a running server deletes meanwhile.
 func (w *workspace) copyTree(from, to string, skip func(name string) bool) error {
 	return fs.WalkDir(os.DirFS(from), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && (entry.IsDir() || skip == nil || !skip(name)) {

@@ -13,6 +13,7 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@7a3fe6cf4cb3a834922a1244abfce67bcef6a0c5 # v6.2.0
         with: {go-version: 1.26.x, check-latest: true}
+      - run: sudo scripts/install-postgres.sh
       - run: make torture MINUTES=45
   secrets:
     runs-on: ubuntu-latest

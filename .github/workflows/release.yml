@@ -22,8 +22,9 @@ jobs:
         # Other workflows can write the caches, so nothing from them may reach a signed file.
         with: {go-version: 1.26.x, check-latest: true, cache: false}
       - run: scripts/install-bicep.sh
+      - run: sudo scripts/install-postgres.sh
       - run: make check test-race compat vulnerabilities LONG=1
-        env: {INFRA_REQUIRED: "1"}
+        env: {INFRA_REQUIRED: "1", POSTGRES_REQUIRED: "1"}
       - run: make release-build VERSION="$GITHUB_REF_NAME"
       - run: bicep build infra/existing.bicep --outfile dist/orderworker-app.json
       - run: sha256sum orderworker-app.json >>SHA256SUMS

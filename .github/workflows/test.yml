@@ -17,8 +17,9 @@ jobs:
       - uses: actions/setup-go@7a3fe6cf4cb3a834922a1244abfce67bcef6a0c5 # v6.2.0
         with: {go-version: 1.26.x, check-latest: true}
       - run: scripts/install-bicep.sh
+      - run: sudo scripts/install-postgres.sh
       - run: make check test-race compat LONG=1
-        env: {INFRA_REQUIRED: "1"}
+        env: {INFRA_REQUIRED: "1", POSTGRES_REQUIRED: "1"}
       - run: make release-dry-run PLATFORMS=linux/amd64
       - run: make image
         env: {IMAGE_REQUIRED: "1"}
@@ -34,7 +35,13 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@7a3fe6cf4cb3a834922a1244abfce67bcef6a0c5 # v6.2.0
         with: {go-version: 1.26.x, check-latest: true}
+      - run: sudo scripts/install-postgres.sh
+        if: runner.os == 'Linux'
+      - run: brew install pgbouncer
+        if: runner.os == 'macOS'
+      # The check job uses the installed server, and this one the build that a new user downloads.
       - run: make test
+        env: {POSTGRES_REQUIRED: "1", POSTGRES_TEST_BIN: download}
   vulnerabilities:
     runs-on: ubuntu-latest
     timeout-minutes: 15

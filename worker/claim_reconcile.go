@@ -43,8 +43,8 @@ func consult(ctx context.Context, reconciler Reconciler, m Message, recorded []s
 			continue
 		case found.found == foundUnknown:
 			return Effects{}, errUnknown
-		case found.effects.ignored != "": // the claim still has to be completed
-			return Effects{resolved: true}, nil
+		case found.effects.ignored != "":
+			return Ignore(found.effects.ignored), nil
 		case found.found == foundDone:
 			return found.effects, nil
 		case s.Name == "" || found.step != s.Name:

@@ -119,6 +119,9 @@ func (t *transaction) consultReconciler(ctx context.Context, r Reconciler, judge
 		return consult(ctx, r, m, expired.history().Steps)
 	}), nil)
 
+	if res.is(CauseIgnored) { // its transaction is rolled back, but the claim still has to be completed
+		res = t.accept(ctx, Effects{resolved: true})
+	}
 	if res == nil {
 		t.replaceClaim(expired)
 		return steps.History{}, nil

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"fmt"
 	mathrand "math/rand/v2"
+	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,6 +44,19 @@ type Options struct {
 	// Remove deletes a document by id, as another service would. For parts, see
 	// [identity.PartDocumentID]. If it is nil, the tests that need it are skipped.
 	Remove func(s worker.Store, documentID string)
+
+	// WithoutDocuments is true if the store has no documents, and rejects commits with documents or
+	// changes. It must support claims, their steps and routes. Unbounded, Changes, Transactions,
+	// Predicates and Remove then have no use, and TTL concerns only replies.
+	WithoutDocuments bool
+	// Manifest is true if the store is a [worker.ManifestStore]. The tests append entries that no
+	// worker can read, so never set it for a store that is in use.
+	Manifest bool
+	// Tx enables the tests of a [worker.TxStore].
+	Tx *TxOptions
+	// Concurrent runs all tests at the same time, which shortens the waits of RealTime to about 40
+	// seconds. open is called concurrently, and must not call t.Parallel.
+	Concurrent bool
 }
 
 // waits reports whether tests may wait for time to pass.
@@ -51,99 +66,39 @@ func (o Options) waits() bool { return o.Bubble || o.RealTime }
 // must not contain any of [OddKeys]. All other keys are unique to a run.
 func Run(t *testing.T, open func(t *testing.T) worker.Store, o Options) {
 	t.Helper()
-	tests := []struct {
-		name      string
-		supported bool
-		run       func(f *fixture)
-	}{
-		{"creates one document", true, createsOne},
-		{"creates several documents", true, createsSeveral},
-		{"recognises its own write", true, recognisesOwnWrite},
-		{"equivalent JSON is a duplicate", true, recognisesDuplicate},
-		{"a conflict changes nothing", true, recognisesConflict},
-		{"compares with the stored fingerprint parameters", true, judgesByStoredParameters},
-		{"concurrent duplicates commit once", true, racesDuplicates},
-		{"concurrent conflicts have one winner", true, racesConflicts},
-		{"commits are atomic", true, commitsAtomically},
-		{"unusual keys do not collide", true, keepsOddKeysApart},
-		{"content cannot override metadata", true, protectsMetadata},
-		{"an unknown ID is not found", true, findsNothing},
-		{"rejects an oversized document", !o.Unbounded, rejectsTooLarge},
-		{"rejects too many documents", !o.Unbounded, rejectsTooMany},
-		{"rejects invalid documents", true, rejectsInvalid},
-		{"a cancelled commit can be retried", true, retriesAfterCancel},
-		{"reports readiness", true, isReady},
-		{"an expired key can be reused", o.TTL && o.waits(), forgetsExpired},
-		{"an expired part is not missing", o.TTL && o.waits(), ignoresExpiredParts},
-		{"a deleted part is missing", o.Remove != nil, reportsRemovedParts},
-		{"an orphaned part is not overwritten", o.Remove != nil, keepsOrphanedParts},
-		{"rejects changes beyond the transaction limits", o.Changes && !o.Unbounded, rejectsTooManyChanges},
-		{"applies changes once", o.Changes, changesOnce},
-		{"an outdated ETag fails the commit", o.Changes, changesUnderETag},
-		{"concurrent changes lose no update", o.Changes, racesChanges},
-		{"the newest version wins", o.Changes, keepsNewest},
-		{"rejects changes that cannot be applied", o.Changes, rejectsChanges},
-		{"untouched numbers keep their precision", o.Changes, keepsNumbers},
-		{"concurrent claims have one winner", o.Changes, racesClaims},
-		{"recognises its own claim", o.Changes, recognisesOwnClaim},
-		{"a released claim is absent but keeps its number", o.Changes, releasesClaims},
-		{"a claim expires unless renewed", o.Changes && o.waits(), renewsClaims},
-		{"an expired claim is taken over once", o.Changes && o.waits(), takesClaimsOver},
-		{"an outdated read fails the commit", o.Transactions, rejectsOutdatedReads},
-		{"concurrent commits allow no write skew", o.Transactions, racesWriteSkew},
-		{"validation leaves documents unchanged", o.Transactions, leavesReadsUnchanged},
-		{"an insert does not overwrite", o.Transactions, insertsOnce},
-		{"underscore members and nulls are stored", o.Transactions, keepsUserMembers},
-		{"a versioned delete makes older versions stale", o.Transactions, ordersDeletes},
-		{"the record keeps the routed type", o.Transactions, keepsRoute},
-		{"a claim keeps its steps", o.Transactions, keepsSteps},
-		{"a claim keeps its flags", o.ClaimFlags, keepsClaimFlags},
-		{"a group commits all its messages", o.Transactions, commitsGroups},
-		{"an outdated read fails a group", o.Transactions, rejectsOutdatedGroups},
-		{"a duplicate fails a group", o.Transactions, rejectsGroupsWithDuplicates},
-		{"evaluates patch conditions", o.Predicates, evaluatesConditions},
-		{"other outcomes take precedence over a false condition", o.Predicates, ranksConditionLast},
-		{"rejects invalid predicates", o.Predicates, rejectsInvalidPredicates},
-		{"patch paths are JSON pointers", o.Predicates, patchesEscapedPaths},
-		{"patch paths lead through arrays", o.Predicates, patchesArrayElements},
-		{"evaluates queries", o.Predicates, evaluatesQueries},
-		{"a query returns only the partition's user documents", o.Predicates, queriesUserDocuments},
-		{"created documents can be queried and patched", o.Predicates, changesCreatedDocuments},
-		{"a change's TTL expires the document", o.Predicates && o.waits(), expiresChanges},
-		{"expired documents match nothing", o.Predicates && o.waits(), hidesExpiredDocuments},
-		{"keeps outgoing messages until sent", true, keepsMessages},
-		{"keeps the remainder of a partial send", true, keepsUnsentRemainder},
-		{"a failed commit adds no outgoing messages", true, dropsUncommittedMessages},
-		{"concurrent relays have one winner", true, takesUpOnce},
-		{"keeps a sent reply for the replay window", o.TTL, replaysMessages},
-	}
+	tests := slices.Concat(recordTests(o), claimTests(o), outboxTests(o), manifestTests(o), documentTests(o), txTests(o))
+
+	// t.Parallel would run only GOMAXPROCS tests at a time, although the slow ones merely sleep.
+	var running sync.WaitGroup
+	defer running.Wait()
 
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			if !tt.supported {
-				t.Skip("not enabled by storetest.Options")
-			}
-
-			body := func(t *testing.T) {
-				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-				defer cancel()
-
-				tt.run(&fixture{
-					T:       t,
-					ctx:     ctx,
-					store:   open(t),
-					options: o,
-					prefix:  fmt.Sprintf("%x-", time.Now().UnixNano()),
-				})
-			}
-			if o.Bubble {
-				synctest.Test(t, body)
-				return
-			}
-
-			body(t)
-		})
+		run := func() { t.Run(tt.name, func(t *testing.T) { tt.runOn(t, open, o) }) }
+		if o.Concurrent {
+			running.Go(run)
+		} else {
+			run()
+		}
 	}
+}
+
+func (tt test) runOn(t *testing.T, open func(t *testing.T) worker.Store, o Options) {
+	if !tt.supported {
+		t.Skip("not enabled by storetest.Options")
+	}
+
+	body := func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+
+		tt.run(&fixture{T: t, ctx: ctx, store: open(t), options: o, prefix: fmt.Sprintf("%016x-", mathrand.Uint64())})
+	}
+	if o.Bubble {
+		synctest.Test(t, body)
+		return
+	}
+
+	body(t)
 }
 
 // A fixture holds the state of one contract test.
@@ -155,7 +110,8 @@ type fixture struct {
 	prefix  string
 }
 
-// commit returns a commit for a new message: an order with the given number of lines.
+// commit returns a commit for a new message: an order with the given number of lines. In a store
+// without documents the order is the outcome, and has no lines.
 func (f *fixture) commit(id, body string, lines int) (worker.Commit, worker.Rehash) {
 	f.Helper()
 	return f.commitWith(admission.Config{}, f.prefix+id, body, lines)
@@ -182,16 +138,23 @@ func (f *fixture) commitWith(c admission.Config, id, body string, lines int) (wo
 		Key: m.Key, DocumentID: m.DocumentID, Attempt: rand.Text(), Fingerprint: m.Fingerprint,
 		MessageID: m.MessageID, SequenceNumber: sequence, EnqueuedAt: enqueued,
 		Program: "storetest", ProgramVersion: "1.2.3",
-		Documents: []worker.Document{{Type: "order", Content: []byte(body)}},
+	}
+	rehash := func(r fingerprint.Parameters) (fingerprint.Fingerprint, error) { return a.Rehash(m, r) }
+
+	if f.options.WithoutDocuments {
+		commit.Body = m.Body
+		commit.Outcome = []byte(body)
+		return commit, rehash
 	}
 
+	commit.Documents = []worker.Document{{Type: "order", Content: []byte(body)}}
 	for i := range lines {
 		commit.Documents = append(commit.Documents, worker.Document{
 			Name: fmt.Sprintf("line-%d", i+1), Type: "line", Content: fmt.Appendf(nil, `{"line":%d}`, i+1),
 		})
 	}
 
-	return commit, func(r fingerprint.Parameters) (fingerprint.Fingerprint, error) { return a.Rehash(m, r) }
+	return commit, rehash
 }
 
 func randomSequence() int64 { return mathrand.Int64N(1<<53) + 1 }

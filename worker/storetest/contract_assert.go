@@ -38,6 +38,33 @@ func (f *fixture) sameJSON(want, got []byte) {
 	f.equal(w, g, "the stored content")
 }
 
+// holdsOrder fails the test unless a record is that of [fixture.commit] with this body.
+func (f *fixture) holdsOrder(r worker.Record, body string) {
+	f.Helper()
+	if f.options.WithoutDocuments {
+		f.sameJSON([]byte(body), r.Outcome)
+	}
+	if !f.options.WithoutDocuments || len(r.Content) > 0 { // keeping bodies is optional
+		f.sameJSON([]byte(body), r.Content)
+	}
+}
+
+// hasParts fails the test unless a record names these parts, if the store has documents.
+func (f *fixture) hasParts(r worker.Record, parts ...string) {
+	f.Helper()
+	if !f.options.WithoutDocuments {
+		f.equal(parts, r.Parts, "the stored Parts")
+	}
+}
+
+// orderType returns the Type in the record of [fixture.commit].
+func (f *fixture) orderType() string {
+	if f.options.WithoutDocuments {
+		return ""
+	}
+	return "order"
+}
+
 // notFound fails the test unless the error reports that nothing is stored.
 func (f *fixture) notFound(err error) {
 	f.Helper()

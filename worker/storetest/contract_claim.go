@@ -77,7 +77,7 @@ func racesClaims(f *fixture) {
 	f.requireJudgement(worker.Own, won[0], rehash)
 	r := f.find(won[0])
 	f.must(r.Claim == nil && !r.Stale && !r.CommittedAt.IsZero(), "want a committed record, got %+v", r)
-	f.equal([]string{"line-1"}, r.Parts, "the stored Parts")
+	f.hasParts(r, "line-1")
 
 	again, rehash := f.commit("claim-50", `{"amount":40}`, 1)
 	f.requireJudgement(worker.Duplicate, again, rehash)
@@ -156,7 +156,7 @@ func releasesClaims(f *fixture) {
 	f.claim(other, worker.ClaimRecord{Number: 3, ETag: other.Claim.ETag, Released: true})
 	plain, rehash := f.commit("claim-release", `{"amount":42}`, 1)
 	f.requireJudgement(worker.Created, plain, rehash)
-	f.sameJSON([]byte(`{"amount":42}`), f.find(plain).Content)
+	f.holdsOrder(f.find(plain), `{"amount":42}`)
 }
 
 func keepsClaimFlags(f *fixture) {

@@ -12,7 +12,7 @@ func createsOne(f *fixture) {
 	o := f.requireJudgement(worker.Created, c, rehash)
 	f.must(o.Existing == nil, "a created outcome has an existing record: %+v", o.Existing)
 	r := f.find(c)
-	f.sameJSON(c.Documents[0].Content, r.Content)
+	f.holdsOrder(r, `{"orderId":"1042","amount":40}`)
 	f.must(c.EnqueuedAt.Equal(r.EnqueuedAt), "enqueued at %v, stored %v", c.EnqueuedAt, r.EnqueuedAt)
 	f.must(r.Fingerprint != nil, "the fingerprint is not stored")
 	f.equal(c.Fingerprint.Hash, r.Fingerprint.Hash, "the stored hash")
@@ -20,13 +20,14 @@ func createsOne(f *fixture) {
 		"the parameters must be stored with the hash: got %+v",
 		r.Fingerprint.Parameters)
 	f.equal(0, len(r.Parts)+len(r.MissingParts), "Parts and MissingParts")
-	f.equal(worker.Record{
+
+	want := worker.Record{
 		DocumentID:     c.DocumentID,
 		Key:            c.Key.String(),
 		Attempt:        c.Attempt,
 		Program:        c.Program,
 		ProgramVersion: c.ProgramVersion,
-		Type:           "order",
+		Type:           f.orderType(),
 		MessageID:      c.MessageID,
 		SequenceNumber: c.SequenceNumber,
 		Content:        r.Content,
@@ -35,7 +36,27 @@ func createsOne(f *fixture) {
 		Fingerprint:    r.Fingerprint,
 		Parts:          r.Parts,
 		MissingParts:   r.MissingParts,
-	}, r, "the stored record")
+	}
+	if f.options.WithoutDocuments {
+		want.Outcome = r.Outcome
+	}
+	if _, ok := f.store.(worker.TxStore); ok {
+		want.Partition = c.PartitionKey()
+	}
+	f.equal(want, r, "the stored record")
+}
+
+func keepsResults(f *fixture) {
+	c, rehash := f.commit("m", `{"amount":12345678901234567890,"note":"<\u0000>"}`, 0)
+	c = f.acquire(c, 1, "")
+	c.Steps = []worker.Step{{Name: "charge", Result: []byte(`{"b": "\u0000", "a": 1.0}`)}, {Name: "mail"}}
+	c.Ignored = "Cancelled"
+	f.requireJudgement(worker.Created, c, rehash)
+
+	r := f.find(c)
+	f.equal(string(c.Outcome), string(r.Outcome), "the stored Outcome")
+	f.equal(c.Steps, r.Steps, "the stored Steps")
+	f.equal(c.Ignored, r.Ignored, "the stored Ignored")
 }
 
 func createsSeveral(f *fixture) {
@@ -74,12 +95,12 @@ func recognisesConflict(f *fixture) {
 		other, rehash := f.commit("conflict", `{"amount":41}`, lines)
 		o := f.requireJudgement(worker.Conflict, other, rehash)
 		f.equal(first.Fingerprint.Hash, o.Existing.Fingerprint.Hash, "the hash of the existing record")
-		f.sameJSON([]byte(`{"amount":40}`), o.Existing.Content)
+		f.holdsOrder(*o.Existing, `{"amount":40}`)
 	}
 	r := f.find(first)
 	f.equal(first.Attempt, r.Attempt, "the stored Attempt")
-	f.sameJSON([]byte(`{"amount":40}`), r.Content)
-	f.equal([]string{"line-1"}, r.Parts, "the stored Parts")
+	f.holdsOrder(r, `{"amount":40}`)
+	f.hasParts(r, "line-1")
 }
 
 func judgesByStoredParameters(f *fixture) {

@@ -44,6 +44,15 @@ func rejectsInvalid(f *fixture) {
 	f.requireUnstorable(c, reason.InvalidEffects)
 }
 
+func rejectsDocuments(f *fixture) {
+	c, _ := f.commit("document", `{}`, 0)
+	c.Documents = []worker.Document{{Type: "order", Content: []byte(`{}`)}}
+	f.requireUnstorable(c, reason.InvalidEffects)
+
+	c, _ = f.change("change", "p", worker.Upsert("e", []byte(`{}`)))
+	f.requireUnstorable(c, reason.InvalidEffects)
+}
+
 func (f *fixture) requireUnstorable(c worker.Commit, code string) {
 	f.Helper()
 	_, err := f.store.Commit(f.ctx, c)

@@ -156,14 +156,16 @@ func protectsMetadata(f *fixture) {
 	body := `{"id":"other","pk":"other","_etag":"x","_ts":1,"ttl":1,"type":"x","hash":"x",` +
 		`"request":{"hash":"x","attempt":"x","messageId":"x"},"order":{"id":"y"}}`
 	c, rehash := f.commit("override", body, 1)
-	c.Documents[1].Content = []byte(body)
+	for i := range c.Documents {
+		c.Documents[i].Content = []byte(body)
+	}
 	f.requireJudgement(worker.Created, c, rehash)
 	r := f.find(c)
 	f.equal(c.Attempt, r.Attempt, "the stored Attempt")
 	f.equal(c.Fingerprint.Hash, r.Fingerprint.Hash, "the stored hash")
 	f.equal(c.MessageID, r.MessageID, "the stored MessageID")
-	f.equal("order", r.Type, "the stored Type")
-	f.sameJSON([]byte(body), r.Content)
+	f.equal(f.orderType(), r.Type, "the stored Type")
+	f.holdsOrder(r, body)
 	_, err := f.store.Find(f.ctx, "", "other")
 	f.notFound(err)
 }

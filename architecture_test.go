@@ -35,6 +35,16 @@ var importRules = []struct {
 		"emulators and test helpers must not ship",
 	},
 	{
+		"./cmd/orderworker",
+		[]string{"github.com/jackc", module + "pgstore"},
+		"a Cosmos DB program links no PostgreSQL code",
+	},
+	{
+		"./worker/app/apptest",
+		[]string{"github.com/jackc", module + "pgstore"},
+		"nor do the tests of a Cosmos DB program",
+	},
+	{
 		"./docs/examples/...",
 		[]string{module + "testenv", module + "worker/storetest", "testing"},
 		"examples are production programs",

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/url"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/tracing"
 
+	"github.com/orderworker/orderworker/internal/loopback"
 	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
@@ -213,10 +213,7 @@ func endpointProblem(endpoint string) string {
 
 // Loopback reports whether host is a loopback name or address, without a DNS lookup. It determines
 // where keys and unencrypted connections are allowed.
-func Loopback(host string) bool {
-	ip := net.ParseIP(host)
-	return strings.EqualFold(host, "localhost") || (ip != nil && ip.IsLoopback())
-}
+func Loopback(host string) bool { return loopback.Is(host) }
 
 // A Lifetime describes how long a message can be redelivered. A zero field means unknown.
 type Lifetime struct {

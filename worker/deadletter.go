@@ -27,7 +27,7 @@ const (
 	PropertyProgram = "orderworker-program"
 	PropertyVersion = "orderworker-version"
 	// PropertyContainer names the store that the message was processed against. For Cosmos DB it
-	// is host/database/container.
+	// is host/database/container. A [TxStore] is named by the property orderworker-store instead.
 	PropertyContainer = "orderworker-container"
 )
 

@@ -9,6 +9,33 @@ import (
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
+// describe is [describe] in the words of the pipeline's store.
+func (p *Pipeline) describe(r Result) string {
+	if p.txs == nil {
+		return describe(r)
+	}
+
+	key := r.Commit.Key.String()
+	switch e := r.Outcome.Existing; {
+	case r.Judgement == Conflict && e.Claim == nil:
+		text := describeConflict(r, "stored body")
+		if e.Content == nil {
+			text += " The stored body is not kept (POSTGRES_KEEP_BODIES), so the differences cannot be listed."
+		}
+		return text + " Nothing was changed. Review this message, then discard it. Sending it under a new key " +
+			"applies it as well."
+	case r.Judgement == HashMissing:
+		return fmt.Sprintf("The inbox record of the key %s (id %s) has no usable content hash: %s",
+			key, r.Commit.DocumentID, describeIncomparable(*e))
+	case r.Judgement == OtherKey:
+		return fmt.Sprintf("The inbox record with id %s belongs to the key %s, but this message has the key %s. "+
+			"Find the application that wrote it, free the id, and reprocess this message.",
+			r.Commit.DocumentID, e.Key, key)
+	}
+
+	return describe(r)
+}
+
 // describe returns the dead-letter description for a judgement that is not a commit. The text is
 // for operators; programs use the reason code and properties.
 func describe(r Result) string {
@@ -24,15 +51,8 @@ func describe(r Result) string {
 				key, describeHashes(e.Fingerprint.Hash, r.ArrivedHash))
 		}
 
-		text := fmt.Sprintf("The key %s was already committed with different content", key)
-		if !e.CommittedAt.IsZero() {
-			text += " at " + e.CommittedAt.UTC().Format(time.RFC3339)
-		}
-		text += ". " + describeHashes(e.Fingerprint.Hash, r.ArrivedHash)
-
-		if p := describePaths(r.Differences); len(p) > 0 {
-			text += " They differ at " + strings.Join(p, ", ") + "."
-		} else {
+		text := describeConflict(r, "stored document")
+		if len(r.Differences) == 0 {
 			text += " The differences cannot be listed, because the stored content was edited or is stored in " +
 				"another form."
 		}
@@ -74,6 +94,21 @@ func describe(r Result) string {
 	}
 
 	return ""
+}
+
+// describeConflict states a conflict with a commit, and where it differs from what is stored.
+func describeConflict(r Result, stored string) string {
+	e := r.Outcome.Existing
+	text := fmt.Sprintf("The key %s was already committed with different content", r.Commit.Key)
+	if !e.CommittedAt.IsZero() {
+		text += " at " + e.CommittedAt.UTC().Format(time.RFC3339)
+	}
+	text += ". " + describeHashes(e.Fingerprint.Hash, r.ArrivedHash)
+
+	if p := describePaths(r.Differences, stored); len(p) > 0 {
+		text += " They differ at " + strings.Join(p, ", ") + "."
+	}
+	return text
 }
 
 // byProgram returns the record's program and version in parentheses, or "" if unknown.
@@ -121,7 +156,7 @@ func describeIncomparable(r Record) string {
 // describePaths formats the differing JSON pointers. It marks those present on one side only, so an
 // omitted member does not read as a changed one. Characters other than visible ASCII are escaped,
 // because they may look alike.
-func describePaths(differences []fingerprint.Difference) []string {
+func describePaths(differences []fingerprint.Difference, stored string) []string {
 	p := paths(differences)
 	for i := range p {
 		if path := differences[i].Path; strings.ContainsFunc(path, func(r rune) bool { return r < ' ' || r > '~' }) {
@@ -131,7 +166,7 @@ func describePaths(differences []fingerprint.Difference) []string {
 		case fingerprint.Added:
 			p[i] += " (only in this message)"
 		case fingerprint.Removed:
-			p[i] += " (only in the stored document)"
+			p[i] += " (only in the " + stored + ")"
 		}
 	}
 

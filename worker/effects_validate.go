@@ -16,6 +16,14 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
+// The errors for empty effects, in a store of documents and in a [TxStore].
+var (
+	errNoEffect = errors.New("no effect and no error. Return at least one document, change or message, Ignore the " +
+		"message, or Reject it with a non-nil error")
+	errNoTxEffect = errors.New("no effect and no error. Run a statement in the transaction, return a message, Ignore " +
+		"the message, or Reject it with a non-nil error")
+)
+
 // checkEffects validates effects against the rules common to all stores. The error completes the
 // sentence "The handler returned".
 func checkEffects(e Effects) error {
@@ -27,9 +35,7 @@ func checkEffects(e Effects) error {
 	case e.ignored != "":
 		return nil
 	case empty && !e.resolved:
-		return errors.New(
-			"no effect and no error. Return at least one document, change or message, Ignore the message, " +
-				"or Reject it with a non-nil error")
+		return errNoEffect
 	case e.withoutRecord && len(e.Messages) > 0:
 		return errors.New("messages WithoutRecord. A redelivery would send them again: remove WithoutRecord")
 	case e.withoutRecord && len(e.Documents) > 0:

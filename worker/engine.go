@@ -3,6 +3,8 @@ package worker
 import (
 	"context"
 
+	"go.opentelemetry.io/otel/metric/noop"
+
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/worker/internal/breaker"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
@@ -45,6 +47,10 @@ func (e *engine) instrument(queue string) error {
 	t, err := newTelemetry(*c, queue)
 	if err != nil {
 		return err
+	}
+
+	if e.pipeline.txs != nil { // such a store has no request units
+		t.charge = noop.Float64Counter{}
 	}
 
 	e.telemetry = t

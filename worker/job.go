@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/internal/policy"
@@ -182,7 +183,11 @@ func (j *job) DeadLetterNote() consumer.Note {
 	p := j.engine.pipeline
 	n := noteOf(j.t.export(&j.t.result), p.config.Program, p.config.Version)
 	if location := p.manifest.location; location != "" {
-		n.Properties[PropertyContainer] = textfmt.Clip(location, maxProperty)
+		name := PropertyContainer
+		if p.txs != nil {
+			name = manifest.PropertyStore
+		}
+		n.Properties[name] = textfmt.Clip(location, maxProperty)
 	}
 	return n
 }

@@ -20,6 +20,7 @@ type manifestGuard struct {
 	config   Config
 	store    ManifestStore // nil without a manifest
 	location string
+	place    string // what the location is called
 	view     atomic.Pointer[manifestView]
 	conflict chan error // holds the first mismatch, for watch
 
@@ -37,6 +38,10 @@ func newManifestGuard(c Config, s Store, a *admission.Admitter) *manifestGuard {
 
 	if store, ok := s.(ManifestStore); ok {
 		g.location = store.Location()
+		g.place = "container"
+		if _, ok := s.(TxStore); ok {
+			g.place = "store"
+		}
 		if c.Manifest.Source != "" {
 			g.store = store
 		}

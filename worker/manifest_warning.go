@@ -32,8 +32,8 @@ func (g *manifestGuard) report(ctx context.Context) {
 		g.first = false
 		g.config.Logger.LogAttrs(ctx, slog.LevelInfo, "created the first consumer manifest for this source",
 			slog.String("queue", next.Source),
-			slog.String("container", g.location),
-			slog.String("fix", "If the source was consumed before, check that this is its container."))
+			slog.String(g.place, g.location),
+			slog.String("fix", "If the source was consumed before, check that this is its "+g.place+"."))
 	}
 
 	if e, exposed := g.log.Exposure(next); exposed && !g.warned {

@@ -101,6 +101,9 @@ func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) (r
 func (t *transaction) accept(ctx context.Context, effects Effects) *result {
 	var messages []Sending
 	err := checkEffects(effects)
+	if t.pipeline.txs != nil && errors.Is(err, errNoEffect) {
+		err = errNoTxEffect
+	}
 	if len(effects.Messages) > 0 || effects.replay != 0 {
 		var invalid error
 		messages, invalid = t.pipeline.outboxes.prepare(ctx, t.message, t.outgoingScope(ctx, effects), effects)

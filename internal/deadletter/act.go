@@ -227,9 +227,10 @@ func (a *attempt) resolve(ctx context.Context) bool {
 	a.out.RetryAfter = result.RetryAfter
 	switch {
 	case found.Done && result.Committed() && result.HandlerRuns > 0:
-		return a.setResult(Resolved, "The handler continued with this result, and its documents are stored.")
+		return a.setResult(Resolved,
+			a.settings.Terms.Fill("The handler continued with this result, and its [[documents]] are stored."))
 	case found.Done && result.Committed():
-		return a.setResult(Resolved, "The call is recorded as done. No documents were stored.")
+		return a.setResult(Resolved, a.settings.Terms.Fill("The call is recorded as done. No [[documents]] were stored."))
 	case !found.Done && result.Cause == 0 && result.Judgement == 0:
 		return a.setResult(Freed, "The call is recorded as not done. The dead letter was kept: reprocess it.")
 	case result.Cause == worker.CauseUnavailable:
@@ -265,7 +266,7 @@ func (a *attempt) finish(ctx context.Context) {
 	result, state := a.out.Result, Done
 	if err != nil {
 		done := map[Result]string{
-			Applied: "The documents are stored", Duplicate: "The documents were stored before",
+			Applied: "The [[documents]] are stored", Duplicate: "The [[documents]] were stored before",
 			Outdated:    "Its record is stored",
 			Resubmitted: "The copy is sent", Discarded: "The discard was recorded", Resolved: "The claim is resolved",
 		}[result]
@@ -280,7 +281,7 @@ func (a *attempt) finish(ctx context.Context) {
 		}
 
 		a.out.Detail = fmt.Sprintf("%s, but the dead letter %s (%v). Repeat the action to remove it.",
-			done, where, err)
+			a.settings.Terms.Fill(done), where, err)
 	}
 
 	if err := a.record(ctx, state, result, a.out.Detail); err != nil && state == Done {

@@ -139,8 +139,8 @@ func newKeyWarning(original, edited Item) string {
 	case original.DocumentID == "" || original.DocumentID == edited.DocumentID && samePartition:
 		return ""
 	case original.keyTaken:
-		return fmt.Sprintf("This creates a second set of documents, such as a second order. Those stored under %s "+
-			"stay unchanged: cancel or correct them separately.", original.Key)
+		return fmt.Sprintf(original.Verdict.terms.Fill("This creates a second set of [[documents]], such as a second "+
+			"order. Those stored under %s stay unchanged: cancel or correct them separately."), original.Key)
 	}
 
 	return fmt.Sprintf("The edit changes the key or partition. If the sender repeats %s, both will be applied.",

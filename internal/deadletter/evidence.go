@@ -8,12 +8,23 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/worker"
 )
 
+// StoreSettings names the settings that select the store, for [Settings.Terms].
+const StoreSettings = "[[COSMOS_ENDPOINT, COSMOS_DATABASE or COSMOS_CONTAINER]]"
+
+// LocationOf returns the store that a dead letter was processed against, or "".
+func LocationOf(properties map[string]any) string {
+	container, _ := properties[worker.PropertyContainer].(string)
+	store, _ := properties[manifest.PropertyStore].(string)
+	return cmp.Or(store, container)
+}
+
 // otherContainer returns the container that l was processed against, if the review uses another.
 func otherContainer(l *DeadLetter, s Settings) string {
-	name := l.property(worker.PropertyContainer)
+	name := LocationOf(l.Message.ApplicationProperties)
 	if slices.Contains(s.Containers, name) {
 		return ""
 	}
@@ -29,14 +40,14 @@ func (r *Reviewer) misdirected(ctx context.Context, l *DeadLetter) string {
 
 	subject := "This message was"
 	container := otherContainer(l, r.settings)
-	if l.property(worker.PropertyContainer) == "" {
+	if LocationOf(l.Message.ApplicationProperties) == "" {
 		subject = "Other dead letters in this queue were"
 		container = r.neighbours(ctx).container
 	}
 
 	if container != "" {
-		return fmt.Sprintf("%s processed against the container %s, but this command uses %s. Correct "+
-			"COSMOS_ENDPOINT, COSMOS_DATABASE or COSMOS_CONTAINER. If the data has moved, add --moved-from %s.",
+		return fmt.Sprintf(r.settings.Terms.Fill("%s processed against the [[container]] %s, but this command uses %s. "+
+			"Correct "+StoreSettings+". If the data has moved, add --moved-from %s."),
 			subject, container, r.settings.Containers[0], ShellWord(container))
 	}
 	if l.documentID() == "" {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/orderworker/orderworker/internal/deadletter/wire"
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/internal/messagejson"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -63,7 +64,7 @@ func (l *DeadLetter) comparableFields() []any {
 func (l *DeadLetter) ForgetKey() {
 	maps.DeleteFunc(l.Message.ApplicationProperties, func(name string, _ any) bool {
 		return deadLetterProperty(name) && name != worker.PropertyProgram && name != worker.PropertyVersion &&
-			name != worker.PropertyContainer
+			name != worker.PropertyContainer && name != manifest.PropertyStore
 	})
 }
 

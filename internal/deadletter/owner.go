@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -51,21 +52,21 @@ func foreignOwner(l *DeadLetter, s Settings) string {
 
 // otherSettings explains how the worker's document ID or partition differs from the preview's, or
 // returns "". A message that the preview did not admit has neither.
-func otherSettings(l *DeadLetter, preview worker.Result) string {
+func otherSettings(l *DeadLetter, preview worker.Result, t terms.Terms) string {
 	c := preview.Commit
 	id := l.documentID()
 	partition := cmp.Or(l.partition(), id)
 
 	// The worker truncates long property values.
 	differs := func(was, is string) bool { return was != "" && was != is && !strings.HasSuffix(was, "…") }
-	where := "under the document id " + id
+	where := t.Fill("under the [[document id]] ") + id
 	now := "it is " + c.DocumentID
 	hint := "WORKER_KEY and WORKER_CONSUMER determine the id"
 	switch {
 	case c.DocumentID == "" && differs(id, ""):
 		return fmt.Sprintf(
-			"The worker accepted this message with the document id %s, but this command's settings reject it. "+
-				"Give it the worker's key, partition and body settings. %s: %s",
+			t.Fill("The worker accepted this message with the [[document id]] %s, but this command's settings reject "+
+				"it. Give it the worker's key, partition and body settings. %s: %s"),
 			id, preview.Reason, preview.Detail)
 	case differs(id, c.DocumentID):
 	case c.DocumentID != "" && differs(partition, c.PartitionKey()):
@@ -101,7 +102,8 @@ func (r *Reviewer) ownershipDoubt(ctx context.Context, l *DeadLetter, stored *wo
 	switch {
 	case other != "":
 		return fmt.Sprintf(
-			"It names no program, and %s also uses this queue or has stored a document under its key.",
+			r.settings.Terms.Fill("It names no program, and %s also uses this queue or has stored a [[document]] "+
+				"under its key."),
 			other)
 	case l.fromWorker():
 		return "It was dead-lettered by an older worker that did not record its program."

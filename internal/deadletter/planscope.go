@@ -12,9 +12,12 @@ type Scope struct {
 	Key       string `json:"key"`
 	Partition string `json:"partition"`
 	Consumer  string `json:"consumer"`
-	Endpoint  string `json:"endpoint"`
+	// Endpoint and Container are set for Cosmos DB, and Server and Schema for PostgreSQL.
+	Endpoint  string `json:"endpoint,omitempty"`
+	Server    string `json:"server,omitempty"`
 	Database  string `json:"database"`
-	Container string `json:"container"`
+	Container string `json:"container,omitempty"`
+	Schema    string `json:"schema,omitempty"`
 	Namespace string `json:"namespace"`
 }
 
@@ -26,7 +29,7 @@ const scopeSentence = "WORKER_KEY=%s, WORKER_PARTITION=%s, WORKER_CONSUMER=%s, C
 var scopePattern = regexp.MustCompile("^" + strings.ReplaceAll(scopeSentence, "%s", "(.*)") + "$")
 
 func (s Scope) sentence() string {
-	if s == (Scope{}) {
+	if s == (Scope{}) || s.Schema != "" {
 		return ""
 	}
 	return fmt.Sprintf(scopeSentence, s.Key, s.Partition, s.Consumer, s.Endpoint, s.Database, s.Container, s.Namespace)
@@ -63,9 +66,18 @@ func (h PlanHeader) checkScope(current Scope) error {
 	compare("WORKER_KEY", planned.Key, current.Key)
 	compare("WORKER_PARTITION", planned.Partition, current.Partition)
 	compare("WORKER_CONSUMER", planned.Consumer, current.Consumer)
-	compare("COSMOS_ENDPOINT", strings.ToLower(planned.Endpoint), strings.ToLower(current.Endpoint))
-	compare("COSMOS_DATABASE", planned.Database, current.Database)
-	compare("COSMOS_CONTAINER", planned.Container, current.Container)
+	switch {
+	case (planned.Schema == "") != (current.Schema == ""):
+		differences = append(differences, "another kind of store")
+	case current.Schema != "":
+		compare("server", planned.Server, current.Server)
+		compare("database", planned.Database, current.Database)
+		compare("POSTGRES_SCHEMA", planned.Schema, current.Schema)
+	default:
+		compare("COSMOS_ENDPOINT", strings.ToLower(planned.Endpoint), strings.ToLower(current.Endpoint))
+		compare("COSMOS_DATABASE", planned.Database, current.Database)
+		compare("COSMOS_CONTAINER", planned.Container, current.Container)
+	}
 	compare("namespace", strings.ToLower(planned.Namespace), strings.ToLower(current.Namespace))
 	if differences == nil {
 		return nil

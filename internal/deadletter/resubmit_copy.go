@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/orderworker/orderworker/internal/deadletter/wire"
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -109,6 +110,7 @@ func deadLetterProperty(name string) bool {
 		worker.PropertyDocumentID,
 		worker.PropertyPartition,
 		worker.PropertyContainer,
+		manifest.PropertyStore,
 		worker.PropertyStoredHash,
 		worker.PropertyArrivedHash,
 		worker.PropertyPaths,

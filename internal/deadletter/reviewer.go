@@ -1,12 +1,14 @@
 package deadletter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 	"github.com/orderworker/orderworker/worker/identity"
@@ -91,7 +93,7 @@ func (r *Reviewer) OfKey(ctx context.Context, l *DeadLetter, last int64) ([]int6
 		}
 		otherID, _ := other.MessageID()
 		sameKey := id != "" && otherID == id || l.documentID() != "" && other.documentID() == l.documentID()
-		samePartition := mayBeSamePartition(l.partition(), other.partition())
+		samePartition := r.settings.Unpartitioned || mayBeSamePartition(l.partition(), other.partition())
 		if other.Sequence != l.Sequence && sameKey && samePartition && !sameContent(l, other) {
 			found = append(found, other.Sequence)
 		}
@@ -116,7 +118,7 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 	}
 
 	if why := r.misdirected(ctx, l); why != "" {
-		item.Verdict = Verdict{Kind: OtherSettings, Detail: why, Misdirected: true}
+		item.Verdict = Verdict{Kind: OtherSettings, Detail: why, Misdirected: true, terms: r.settings.Terms}
 		item.Absence = "It was not looked up, because the worker stores it elsewhere."
 		return item
 	}
@@ -130,14 +132,16 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 		item.Key = result.Message.Key.String()
 		item.DocumentID = result.Message.DocumentID
 		item.Content = result.Message.Body
+	}
+	if result.Admitted && !r.settings.Unpartitioned {
 		item.partition = result.Commit.PartitionKey()
 	}
 
 	switch {
 	case stored != nil:
-		item.setRecord(stored)
+		item.setRecord(stored, r.settings)
 		if item.Verdict.First() == Resolve {
-			item.ClaimAdvice = claimAdvice(result.Message, *stored)
+			item.ClaimAdvice = claimAdvice(result.Message, *stored, r.settings.Terms)
 		}
 	case item.Verdict.Kind == Undecided:
 		item.Absence = storeUnreadable
@@ -149,12 +153,12 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 }
 
 // setRecord adds a stored record to the item.
-func (i *Item) setRecord(stored *worker.Record) {
+func (i *Item) setRecord(stored *worker.Record, s Settings) {
 	i.keyTaken = true
 	i.Stored = stored.Content
 	i.Absence = ""
 	if stored.Content == nil {
-		i.Absence = "Only an inbox record is stored under its key, without a document."
+		i.Absence = cmp.Or(s.BodyNotKept, "Only an inbox record is stored under its key, without a document.")
 	}
 	if stored.Fingerprint != nil {
 		i.parameters = stored.Fingerprint.Parameters
@@ -178,12 +182,12 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 	case err != nil:
 		item.Absence = storeUnreadable
 	case record.Key != item.Key:
-		item.Absence = "The document stored under its ID does not record this key."
+		item.Absence = r.settings.Terms.Fill("The [[document]] stored under its ID does not record this key.")
 	default:
 		v.CommittedAt = record.CommittedAt
 		item.keyTaken = true
 		item.Stored = record.Content
-		item.Absence = ""
+		item.Absence = r.settings.BodyNotKept // shown only without content
 		v.Detail += " Another message with this key was committed at " + formatTime(record.CommittedAt) +
 			". It may be a corrected version of this one."
 		return
@@ -192,15 +196,15 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 	v.Detail += " " + item.Absence
 }
 
-func claimAdvice(m worker.Message, claim worker.Record) string {
+func claimAdvice(m worker.Message, claim worker.Record, t terms.Terms) string {
 	if step := claim.PendingStep(); step != "" {
-		return fmt.Sprintf("The step %q is in doubt. Look for its idempotency key %s in the external system. "+
-			"If you resolve it as done, the handler continues with your result and stores its documents.",
+		return fmt.Sprintf(t.Fill("The step %q is in doubt. Look for its idempotency key %s in the external system. "+
+			"If you resolve it as done, the handler continues with your result and stores its [[documents]]."),
 			step, idempotencyKeys(m, step))
 	}
 
-	return fmt.Sprintf("Look for the idempotency key %s in the external system, where NAME is the handler's name "+
-		"for the call. The handler does not use worker.Once, so resolving it as done stores no documents.",
+	return fmt.Sprintf(t.Fill("Look for the idempotency key %s in the external system, where NAME is the handler's "+
+		"name for the call. The handler does not use worker.Once, so resolving it as done stores no [[documents]]."),
 		idempotencyKeys(m, "NAME"))
 }
 

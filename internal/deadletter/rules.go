@@ -39,7 +39,7 @@ type rule struct {
 // Text shared by several rules.
 const (
 	recognisesDuplicate = "Recognises the message as a duplicate, stores nothing, and removes the dead letter."
-	removesDuplicate    = "Removes the dead letter. The stored documents stay unchanged"
+	removesDuplicate    = "Removes the dead letter. The stored [[documents]] stay unchanged"
 	outcomeUnknown      = "It is unknown whether this message was applied: {cause}. {detail}"
 	neverApplied        = "This message was not applied: nothing is stored under its key."
 	discardsUnapplied   = "This message was never applied. Discarding it means that it has no effect."
@@ -122,7 +122,7 @@ var rules = [...]rule{
 		resumable: true,
 		first:     Reprocess,
 		meaning:   "An attempt was interrupted. Its external calls are recorded, so reprocessing does not repeat them.",
-		discard:   Offer{Warning: "Its external calls may have been made, but its documents will never be stored."},
+		discard:   Offer{Warning: "Its external calls may have been made, but its [[documents]] will never be stored."},
 	},
 	{
 		kind:     Conflict,
@@ -131,7 +131,7 @@ var rules = [...]rule{
 		editable: true,
 		meaning:  "Another message with the same key was applied{since}, and its content differs{where}.",
 		futile: "{doing} cannot help: different content is stored under this key. Discard this message, or edit it " +
-			"to use a new key. A new key creates a second set of documents, such as a second order.",
+			"to use a new key. A new key creates a second set of [[documents]], such as a second order.",
 		discard: Offer{
 			Sentence: removesDuplicate + ".",
 			Warning:  "The values in this message will not be applied.",
@@ -151,16 +151,16 @@ var rules = [...]rule{
 		gone:     true,
 		first:    Export,
 		editable: true,
-		meaning: "A document was stored under its key when the message was dead-lettered, but it has since been " +
+		meaning: "A [[document]] was stored under its key when the message was dead-lettered, but it has since been " +
 			"deleted, moved or expired. It is unknown whether this message was applied.",
-		repeatRisk: "The document that was stored under this key is gone. If it was moved, this " +
+		repeatRisk: "The [[document]] that was stored under this key is gone. If it was moved, this " +
 			"creates it a second time.",
 	},
 	{
 		kind:    Incomplete,
 		first:   Compare,
 		judged:  worker.Incomplete,
-		meaning: "The same content is stored under its key, but some of its documents are missing{missing}.",
+		meaning: "The same content is stored under its key, but some of its [[documents]] are missing{missing}.",
 		futile:  "{doing} cannot help: a retry does not recreate missing documents. Restore them manually.",
 	},
 	{
@@ -168,30 +168,30 @@ var rules = [...]rule{
 		first:    Compare,
 		judged:   worker.HashMissing,
 		editable: true,
-		meaning:  "The document stored under its key has no hash, so it is unknown whether it came from this message.",
-		futile:   "{doing} cannot help: the stored document has no hash. Compare the two manually.",
+		meaning:  "The [[document]] stored under its key has no hash, so it is unknown whether it came from this message.",
+		futile:   "{doing} cannot help: the stored [[document]] has no hash. Compare the two manually.",
 	},
 	{
 		kind:     OtherKey,
 		first:    Compare,
 		judged:   worker.OtherKey,
 		editable: true,
-		meaning:  "The document stored under its ID belongs to another key.",
-		futile: "{doing} cannot help: another key uses this document ID. Check which programs " +
-			"write to the container.",
+		meaning:  "The [[document]] stored under its ID belongs to another key.",
+		futile: "{doing} cannot help: another key uses this [[document ID]]. Check which programs " +
+			"write to the [[container]].",
 	},
 	{
 		kind:    OtherProgram,
 		first:   Export,
 		meaning: "This message belongs to {program}. Only that program can tell whether it was applied.",
-		futile:  "{doing} would store the wrong program's documents under its key.",
+		futile:  "{doing} would store the wrong program's [[documents]] under its key.",
 		discard: Offer{Warning: "Only {program} can tell whether this message was applied."},
 	},
 	{
 		kind:    OtherSettings,
 		first:   Export,
 		meaning: "The worker used different settings, so it is unknown whether this message was applied. {detail}",
-		futile:  "{doing} could store its documents a second time. {detail}",
+		futile:  "{doing} could store its [[documents]] a second time. {detail}",
 	},
 	{
 		kind:     Unreadable,
@@ -217,7 +217,12 @@ func (v Verdict) rule() rule {
 	if at < 0 {
 		at = len(rules) - 1 // Undecided
 	}
-	return rules[at]
+
+	r := rules[at]
+	for _, text := range []*string{&r.meaning, &r.futile, &r.repeatRisk, &r.discard.Sentence, &r.discard.Warning} {
+		*text = v.terms.Fill(*text)
+	}
+	return r
 }
 
 // fill replaces the placeholders in a rule's text.
@@ -287,5 +292,5 @@ func (v Verdict) Meaning() string {
 // First returns the recommended action.
 func (v Verdict) First() Action { return v.rule().first }
 
-// Meaning explains the kind in general terms.
-func (k Kind) Meaning() string { return Verdict{Kind: k}.Meaning() }
+// Meaning explains a kind in general terms.
+func (s Settings) Meaning(k Kind) string { return Verdict{Kind: k, terms: s.Terms}.Meaning() }

@@ -180,6 +180,10 @@ func statusOf(events []Event) []Stage {
 }
 
 func (s *search) locate(partition, documentID string) {
+	if s.Settings.Unpartitioned {
+		partition = ""
+	}
+
 	at := Location{cmp.Or(partition, documentID), documentID}
 	if !slices.Contains(s.locations, at) {
 		s.locations = append(s.locations, at)
@@ -206,6 +210,10 @@ func (s *search) match(l *DeadLetter) (partition string, ok bool) {
 	otherPartition := s.Partition != "" && s.Partition != cmp.Or(partition, documentID)
 	if otherPartition || !sameKey && !sameValue && id != s.Value {
 		return "", false
+	}
+
+	if s.Settings.Unpartitioned {
+		partition = ""
 	}
 
 	s.locate(partition, documentID)
@@ -437,7 +445,9 @@ func (s *search) addOutbox(ctx context.Context, at Location, committedAt time.Ti
 }
 
 // NeedsPartition reports whether a lookup needs a partition value in addition to the key.
-func (s Settings) NeedsPartition() bool { return s.Scope.Partition != "" && s.Scope.Partition != "key" }
+func (s Settings) NeedsPartition() bool {
+	return s.Scope.Partition != "" && s.Scope.Partition != "key" && !s.Unpartitioned
+}
 
 // NeedsEventSource reports whether a lookup needs a CloudEvent source.
 func (s Settings) NeedsEventSource() bool { return strings.HasPrefix(s.Scope.Key, "cloudevent") }

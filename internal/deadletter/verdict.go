@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 	"github.com/orderworker/orderworker/worker/reason"
@@ -68,6 +69,12 @@ type Settings struct {
 	// Containers are the store's location followed by those its data was moved from. Empty
 	// disables the comparison with the dead letters.
 	Containers []string
+	// Terms are the store's words.
+	Terms terms.Terms
+	// BodyNotKept explains a record without content, in a store that keeps bodies only on request.
+	BodyNotKept string
+	// Unpartitioned is true if a key has one inbox record, whatever its partition.
+	Unpartitioned bool
 	// Owners are the program names in the source's manifest, the current one last.
 	Owners []string
 	// OverlapUntil is the enqueue time up to which the pipeline also looks under earlier settings.
@@ -151,11 +158,19 @@ type Verdict struct {
 	Retry bool
 	// RetryAfter is how long the store asked to wait.
 	RetryAfter time.Duration
+
+	terms terms.Terms
 }
 
 // Decide computes a message's verdict from a preview by the worker's pipeline. It is a pure
 // function.
 func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
+	v := decide(l, r, s, now)
+	v.terms = s.Terms
+	return v
+}
+
+func decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 	if other := foreignOwner(l, s); other != "" {
 		return Verdict{Kind: OtherProgram, Program: other}
 	}
@@ -169,7 +184,7 @@ func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 
 	migrated := l.EnqueuedAt.Before(s.OverlapUntil)
 	if !migrated && (r.Admitted || r.Cause == worker.CauseRefused) {
-		if detail := otherSettings(l, r); detail != "" {
+		if detail := otherSettings(l, r, s.Terms); detail != "" {
 			return Verdict{Kind: OtherSettings, Detail: detail}
 		}
 	}

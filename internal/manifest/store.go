@@ -18,6 +18,10 @@ const version = 1
 // ErrUnreadable means that an entry is damaged or has an unknown format version.
 var ErrUnreadable = errors.New("unreadable consumer manifest")
 
+// PropertyStore takes the place of worker.PropertyContainer on the dead letters of a store without
+// documents. For PostgreSQL it is host/database/schema.
+const PropertyStore = "orderworker-store"
+
 // Store is the part of worker.ManifestStore that holds the log.
 type Store interface {
 	ReadManifest(ctx context.Context, n int) ([]byte, error)

@@ -38,14 +38,24 @@ CREATE TABLE {schema}.manifest (
     entry  json NOT NULL
 );
 
--- The actions of operators, and the dead letters that those have removed.
+-- The actions of operators, and the dead letters that those have removed. The columns before entry
+-- repeat its members for searching, with a backslash written as \\ and NUL as \0.
 CREATE TABLE {schema}.journal (
-    id    text COLLATE "C" PRIMARY KEY,
-    at    timestamptz NOT NULL,
-    entry json NOT NULL
+    id          text COLLATE "C" PRIMARY KEY,
+    number      bigint GENERATED ALWAYS AS IDENTITY,
+    at          timestamptz NOT NULL,
+    queue       text NOT NULL,
+    sequence    bigint NOT NULL,
+    plan        text NOT NULL,
+    state       text NOT NULL,
+    message_id  text NOT NULL,
+    inbox_id    text NOT NULL,
+    replaced_by text NOT NULL,
+    entry       json NOT NULL
 );
 
-CREATE INDEX journal_at ON {schema}.journal (at);
+CREATE INDEX journal_at ON {schema}.journal (at, number);
+CREATE INDEX journal_sequence ON {schema}.journal (sequence);
 
 CREATE TABLE {schema}.archive (
     id         text COLLATE "C" PRIMARY KEY,

@@ -95,5 +95,5 @@ func TestProgram_NameIsTheApplicationID(t *testing.T) {
 	_, settings := serve(t, testenv.Options{})
 	c, err := loadConfig(t, environOf(settings))
 	require.NoError(t, err)
-	require.Equal(t, "orderworker", c.storeOptions(noopTelemetry()).ApplicationID)
+	require.Equal(t, "orderworker", c.openOptions(noopTelemetry()).ApplicationID)
 }

@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"strconv"
@@ -12,10 +13,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/orderworker/orderworker/internal/capacity"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 )
 
-func newCapacity(sys system) *cobra.Command {
+func newCapacity(h driver.Host) *cobra.Command {
 	l := capacity.Load{
 		Size:        1000,
 		Documents:   1,
@@ -40,9 +42,9 @@ name the bottleneck and suggest template settings. With --prices, also estimate 
 It works offline. docs/capacity.md explains the model and how to calibrate it.
 
 Exit codes: 0 on success, 2 for an invalid flag.`,
-		Example: sys.expandName(
-			"  {program} capacity --rate 20000 --size 1KB --store 20ms --broker 8ms\n  {program} capacity " +
-				"--rate 500 --tier premium --prices docs/prices.json -o json"),
+		Example: strings.ReplaceAll(
+			"  {program} capacity --rate 20000 --size 1KB --store 20ms --broker 8ms\n  {program} capacity "+
+				"--rate 500 --tier premium --prices docs/prices.json -o json", "{program}", h.Program),
 		RunE: func(*cobra.Command, []string) error {
 			if l.Average == 0 {
 				l.Average = l.Rate
@@ -55,7 +57,7 @@ Exit codes: 0 on success, 2 for an invalid flag.`,
 			case l.Size > largest:
 				return usageErrorf("--size: the %s tier allows bodies of up to %d bytes", l.Tier, largest)
 			}
-			return writeCapacity(sys, capacity.PlanFor(l), prices, output)
+			return writeCapacity(h.Stdout, capacity.PlanFor(l), prices, output)
 		},
 	}
 
@@ -85,7 +87,7 @@ Exit codes: 0 on success, 2 for an invalid flag.`,
 	return c
 }
 
-func writeCapacity(sys system, plan capacity.Plan, prices, output string) error {
+func writeCapacity(out io.Writer, plan capacity.Plan, prices, output string) error {
 	var list capacity.Prices
 	var cost []capacity.CostItem
 	if prices != "" {
@@ -104,7 +106,7 @@ func writeCapacity(sys system, plan capacity.Plan, prices, output string) error 
 
 	serverless := plan.ServerlessCost(list)
 	if output == "json" {
-		return writeJSON(sys.Stdout, struct {
+		return writeJSON(out, struct {
 			capacity.Plan
 			Advice         []string            `json:"advice"`
 			Cost           []capacity.CostItem `json:"cost,omitempty"`
@@ -112,20 +114,20 @@ func writeCapacity(sys system, plan capacity.Plan, prices, output string) error 
 		}{plan, plan.Advice(), cost, serverless})
 	}
 
-	if err := plan.Write(sys.Stdout); err != nil {
+	if err := plan.Write(out); err != nil {
 		return err
 	}
 
 	if cost == nil {
-		fmt.Fprintln(sys.Stdout, "For a cost estimate, add --prices docs/prices.json.")
+		fmt.Fprintln(out, "For a cost estimate, add --prices docs/prices.json.")
 		return nil
 	}
 
-	if err := capacity.WriteCost(sys.Stdout, list.Currency, cost); err != nil {
+	if err := capacity.WriteCost(out, list.Currency, cost); err != nil {
 		return err
 	}
 	if serverless > 0 {
-		fmt.Fprintf(sys.Stdout, "\nOn the default serverless account, %.2f %s replaces the autoscale line.\n",
+		fmt.Fprintf(out, "\nOn the default serverless account, %.2f %s replaces the autoscale line.\n",
 			serverless, list.Currency)
 	}
 

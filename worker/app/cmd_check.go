@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orderworker/orderworker/internal/brokerfault"
-	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
@@ -30,7 +30,7 @@ func newCheck(sys system) *cobra.Command {
 		Args:  cobra.NoArgs,
 		Long: `Check configuration, connectivity and permissions, and suggest fixes (read-only).
 
-Checks the container, its indexes, the consumer manifest, the queue, the destinations and the
+Checks the [[container, its indexes]], the consumer manifest, the queue, the destinations and the
 permissions that the program declares. Run it with the worker's identity and settings. --peek N
 also previews the decision for the next N messages without locking them.
 
@@ -62,7 +62,7 @@ Exit codes: 0 if the worker can run, 1 if the check itself failed, 2 for invalid
 		},
 	}
 
-	settings.Bind(c.Flags(), settings.Everything)
+	sys.bind(c.Flags(), settings.Everything)
 	c.Flags().Var(flagvalue.Int(&peek, 0, flagvalue.MaxInt), "peek", "preview the decision for the next N messages")
 	outputFlag(c, &output, "table", "json")
 	return c
@@ -91,29 +91,16 @@ type checkReport struct {
 	// unrecorded is true if the manifest is known to have no generation of the source.
 	unrecorded bool
 
-	Source   string        `json:"source,omitempty"`
-	Checked  []string      `json:"checked"`
-	Findings []finding     `json:"findings"`
-	Previews []previewLine `json:"previews"`
+	Source   string          `json:"source,omitempty"`
+	Checked  []string        `json:"checked"`
+	Findings driver.Findings `json:"findings"`
+	Previews []previewLine   `json:"previews"`
 	// Notes are informational.
 	Notes []string `json:"notes"`
 }
 
-// finding is a fault or a warning.
-type finding struct {
-	Severity string `json:"severity"`
-	About    string `json:"about"`
-	Text     string `json:"text"`
-	Fix      string `json:"fix"`
-}
-
-const (
-	severityFault   = "fault"
-	severityWarning = "warning"
-)
-
 func (r *checkReport) addFinding(severity, about, fix, format string, args ...any) {
-	r.Findings = append(r.Findings, finding{severity, about, fmt.Sprintf(format, args...), fix})
+	r.Findings.Add(severity, about, fix, format, args...)
 }
 
 func (r *checkReport) addNote(format string, args ...any) {
@@ -123,7 +110,7 @@ func (r *checkReport) addNote(format string, args ...any) {
 func (r *checkReport) faults() int {
 	n := 0
 	for _, f := range r.Findings {
-		if f.Severity == severityFault {
+		if f.Severity == driver.Fault {
 			n++
 		}
 	}
@@ -135,10 +122,10 @@ func checkSource(ctx context.Context, sys system, c config, peek int) (*checkRep
 	r := &checkReport{
 		config:   c,
 		Source:   c.Source,
-		Findings: []finding{},
+		Findings: driver.Findings{},
 		Previews: []previewLine{},
 		Checked: []string{
-			fmt.Sprintf("container %s/%s at %s", c.Cosmos.Database, c.Cosmos.Container, c.Cosmos.Endpoint),
+			fmt.Sprintf("%s %s at %s", c.Place.Noun, c.Place.Name, c.Place.Address),
 			// Reading entity settings needs the Manage permission, which a worker should not have.
 			fmt.Sprintf(
 				"queue %s, except its settings, which need the Manage permission: confirm that its lock "+
@@ -169,16 +156,16 @@ func checkSource(ctx context.Context, sys system, c config, peek int) (*checkRep
 }
 
 // checkProgram runs the program's Setup and readiness checks, and returns its shutdown function.
-func (r *checkReport) checkProgram(ctx context.Context, sys system, store worker.Store) (stop func()) {
+func (r *checkReport) checkProgram(ctx context.Context, sys system, store driver.Store) (stop func()) {
 	env, err := r.config.setUp(ctx, sys, store, noopTelemetry())
 	if err != nil {
-		r.addFinding(severityFault, "program", "The worker cannot start until this is fixed.", "%v", err)
+		r.addFinding(driver.Fault, "program", "The worker cannot start until this is fixed.", "%v", err)
 		return func() {}
 	}
 
 	r.config.program.Handler = env.handler
 	for _, p := range env.problems(ctx) {
-		r.addFinding(severityFault, "program", "The worker is not ready until this check passes.", "%s: %s", p.Part,
+		r.addFinding(driver.Fault, "program", "The worker is not ready until this check passes.", "%s: %s", p.Part,
 			p.Detail)
 	}
 
@@ -193,7 +180,7 @@ func (r *checkReport) checkSettings() {
 	w, partition := r.config.Worker, r.config.Worker.Admission.Partition
 	warn := func(wrong bool, about, fix, format string, args ...any) {
 		if wrong {
-			r.addFinding(severityWarning, about, fix, format, args...)
+			r.addFinding(driver.Warning, about, fix, format, args...)
 		}
 	}
 
@@ -205,7 +192,7 @@ func (r *checkReport) checkSettings() {
 		"Configure the queue with 10, and set WORKER_MAX_DELIVERY_COUNT to the same.",
 		"with a maximum delivery count of %d, two killed workers dead-letter a healthy message",
 		w.MaxDeliveryCount)
-	warn(partition.FromBody(), "partition",
+	warn(partition.FromBody() && !r.config.Place.Unpartitioned, "partition",
 		"Have the sender set an application property, and use property:NAME. Duplicate detection on the "+
 			"queue catches key reuse within its window.",
 		"the partition is read from the body (%s): a message that reuses a key with another value there "+
@@ -229,9 +216,9 @@ func (r *checkReport) checkDestinations(ctx context.Context) {
 			return err
 		})
 		if p := sendingProblem(r.config, to, err); p != nil {
-			r.addFinding(severityFault, "destination", fullStop(p.fix), "destination %s", p.text)
+			r.addFinding(driver.Fault, "destination", fullStop(p.fix), "destination %s", p.text)
 		} else if err != nil {
-			r.addFinding(severityFault, "destination",
+			r.addFinding(driver.Fault, "destination",
 				"Committed messages stay in the outbox until the destination accepts them.",
 				"destination %q: %v", to, err)
 		}
@@ -312,14 +299,14 @@ func (r *checkReport) checkQueue(messages []*azservicebus.ReceivedMessage, err e
 					"dead-letter queue, and the dead letters must not be forwarded.")
 		}
 	case c.Worker.Sessions && err == nil:
-		r.addFinding(severityFault, "queue",
+		r.addFinding(driver.Fault, "queue",
 			"Set SERVICEBUS_SESSIONS to false, or create a queue that requires sessions: an existing one "+
 				"cannot be changed.",
 			"queue %s does not require sessions, and SERVICEBUS_SESSIONS is true",
 			c.Broker.Queue)
 	case errors.Is(err, errUndecodablePeek):
 		r.addFinding(
-			severityWarning,
+			driver.Warning,
 			"queue",
 			"The worker receives one message at a time until the broker dead-letters this one. Then inspect "+
 				"it with "+c.suggest("deadletter list")+".",
@@ -333,7 +320,7 @@ func (r *checkReport) checkQueue(messages []*azservicebus.ReceivedMessage, err e
 	}
 
 	if n := countAssigned(messages); n > 0 && c.keyIsMessageID() {
-		r.addFinding(severityWarning, "message ids", assignedFix+".", "%s, of %d peeked", assignedText(n),
+		r.addFinding(driver.Warning, "message ids", assignedFix+".", "%s, of %d peeked", assignedText(n),
 			len(messages))
 	}
 }
@@ -341,10 +328,10 @@ func (r *checkReport) checkQueue(messages []*azservicebus.ReceivedMessage, err e
 // addQueueError reports an error that prevents receiving.
 func (r *checkReport) addQueueError(err error) {
 	if p := receivingProblem(r.config, err); p != nil {
-		r.addFinding(severityFault, "queue", fullStop(p.fix), "%s", p.text)
+		r.addFinding(driver.Fault, "queue", fullStop(p.fix), "%s", p.text)
 		return
 	}
-	r.addFinding(severityFault, "queue",
+	r.addFinding(driver.Fault, "queue",
 		"The worker cannot receive until this is fixed. Check host, port and the namespace's health.",
 		"queue %q at %s: %s", r.config.Broker.Queue, r.config.Broker.Address(),
 		brokerfault.Text(brokerfault.Cause(err)))

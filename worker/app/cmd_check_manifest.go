@@ -5,15 +5,16 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
-	"github.com/orderworker/orderworker/cosmosstore"
+	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 )
 
-// checkManifest compares the settings with the manifest, and with those of the container's other
+// checkManifest compares the settings with the manifest, and with those of the store's other
 // sources.
-func (r *checkReport) checkManifest(ctx context.Context, store *cosmosstore.Store) {
+func (r *checkReport) checkManifest(ctx context.Context, store driver.Store) {
 	c := r.config
 	var log manifest.Log
 	err := worker.CheckManifest(ctx, c.workerConfig(noopTelemetry()), store)
@@ -21,7 +22,7 @@ func (r *checkReport) checkManifest(ctx context.Context, store *cosmosstore.Stor
 		log, err = manifest.Read(ctx, store, nil)
 	}
 	if err != nil {
-		r.addStoreFindings("manifest", cosmosstore.Findings(err))
+		r.add(c.program.driver().Explain(c.Values, "manifest", err))
 		return
 	}
 
@@ -32,14 +33,14 @@ func (r *checkReport) checkManifest(ctx context.Context, store *cosmosstore.Stor
 
 	r.unrecorded = len(history) == 0
 	if r.unrecorded {
-		r.addFinding(severityWarning, "manifest",
-			"The worker creates one when it first starts. If it has run before, correct COSMOS_ENDPOINT, "+
-				"COSMOS_DATABASE or COSMOS_CONTAINER, or it will apply repeated messages again.",
-			"%s/%s has no consumer manifest for %s", c.Cosmos.Database, c.Cosmos.Container, c.Broker.Queue)
+		r.addFinding(driver.Warning, "manifest",
+			c.fill("The worker creates one when it first starts. If it has run before, correct "+
+				deadletter.StoreSettings+", or it will apply repeated messages again."),
+			"%s has no consumer manifest for %s", c.Place.Name, c.Broker.Queue)
 	}
 
 	if e, ok := log.Exposure(next); ok {
-		r.addFinding(severityWarning, "inbox records", e.Fix(), "%s", e)
+		r.addFinding(driver.Warning, "inbox records", e.Fix(), "%s", e)
 	}
 }
 
@@ -50,23 +51,24 @@ const deadLetterSample = 20
 func (r *checkReport) checkLocation(ctx context.Context, location string) {
 	letters, err := r.config.peekAt(ctx, deadLetterSample, azservicebus.SubQueueDeadLetter)
 	if err != nil {
-		r.addNote("The dead-letter queue cannot be peeked, so its messages were not compared with the container.")
+		r.addNote("The dead-letter queue cannot be peeked, so its messages were not compared with the %s.",
+			r.config.Place.Noun)
 		return
 	}
 
 	// With a manifest, the container has been used before, and the dead letters may predate a move.
-	severity := severityWarning
+	severity := driver.Warning
 	if r.unrecorded {
-		severity = severityFault
+		severity = driver.Fault
 	}
 
 	for _, m := range letters {
-		if other, _ := m.ApplicationProperties[worker.PropertyContainer].(string); other != "" && other != location {
-			r.addFinding(severity, "container",
-				"Correct COSMOS_ENDPOINT, COSMOS_DATABASE or COSMOS_CONTAINER, or repeated messages are applied "+
-					`again. If the move is intended, record it with "manifest migrate" and resolve those dead letters.`,
-				"dead letters were processed against the container %+q, but the settings name %q",
-				textfmt.Clip(other, 300), location)
+		if other := deadletter.LocationOf(m.ApplicationProperties); other != "" && other != location {
+			r.addFinding(severity, r.config.Place.Noun,
+				r.config.fill("Correct "+deadletter.StoreSettings+", or repeated messages are applied "+
+					`again. If the move is intended, record it with "manifest migrate" and resolve those dead letters.`),
+				"dead letters were processed against the %s %+q, but the settings name %q",
+				r.config.Place.Noun, textfmt.Clip(other, 300), location)
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 	"github.com/orderworker/orderworker/worker/reason"
 )
@@ -59,7 +60,7 @@ func (r *checkReport) preview(
 
 		l.Decision, l.Why = r.config.program.decision(result)
 		if l.Decision == decisionCreate {
-			l = before.compare(l, result)
+			l = before.compare(l, result, r.config.Place.Unpartitioned)
 		}
 		if m.DeliveryCount > 1 {
 			l.Why += fmt.Sprintf("; %d earlier deliveries did not complete it", m.DeliveryCount-1)
@@ -72,7 +73,7 @@ func (r *checkReport) preview(
 	}
 
 	if first := r.Previews[0]; refused == len(messages) { // as with a wrong WORKER_KEY
-		r.addFinding(severityWarning, "messages",
+		r.addFinding(driver.Warning, "messages",
 			"If the settings are wrong, correct them before starting the worker. If the messages are "+
 				"invalid, let it dead-letter them.",
 			"the worker would dead-letter each of the %d message(s) peeked, the first %s: %s",
@@ -93,8 +94,12 @@ type firstMessage struct {
 }
 
 // compare revises the decision for a message whose key an earlier peeked message also has.
-func (w firstByID) compare(l previewLine, r worker.Result) previewLine {
+func (w firstByID) compare(l previewLine, r worker.Result, unpartitioned bool) previewLine {
 	at := deadletter.Location{Partition: r.Commit.PartitionKey(), DocumentID: l.DocumentID}
+	if unpartitioned {
+		at.Partition = ""
+	}
+
 	f, again := w[at]
 	switch {
 	case !again:

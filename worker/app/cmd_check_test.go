@@ -12,6 +12,7 @@ import (
 	"github.com/orderworker/orderworker/testenv"
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 	"github.com/orderworker/orderworker/testenv/servicebus"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
@@ -297,7 +298,7 @@ func TestCheck_WarnsOfUndecodableMessage(t *testing.T) {
 	code, r, stderr := runCheck(t, settings, "--peek", "10")
 	require.Equal(t, exitOK, code, stderr)
 	require.Len(t, r.Findings, 1)
-	require.Equal(t, severityWarning, r.Findings[0].Severity)
+	require.Equal(t, driver.Warning, r.Findings[0].Severity)
 	require.Contains(t, r.Findings[0].Fix, "one message at a time")
 }
 

@@ -9,13 +9,15 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 	"github.com/orderworker/orderworker/worker/fingerprint"
@@ -36,16 +38,16 @@ func newGet(sys system) *cobra.Command {
 
 	c := &cobra.Command{
 		Use:   "get KEY",
-		Short: "Show what happened to a key, and its stored documents",
+		Short: "Show what happened to a key, and its [[stored documents]]",
 		Args:  cobra.ExactArgs(1),
-		Long: `Show what happened to a key, and its stored documents. Read-only.
+		Long: `Show what happened to a key, and its [[stored documents]]. Read-only.
 
 The timeline shows whether the message is committed, queued, waiting for a retry, claimed, blocked
 in a session, pending in the outbox, dead-lettered or discarded. It names any place that could not
 be searched completely. The queues are searched only if Service Bus is configured.
 
-KEY is the MessageId, or the value that WORKER_KEY selects. If WORKER_PARTITION is not the key, also
-pass --partition-value.
+KEY is the MessageId, or the value that WORKER_KEY selects. [[If WORKER_PARTITION is not the key, also
+pass --partition-value.]]
 
 Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or configuration,
 4 nothing is stored (the timeline is still printed).`,
@@ -66,7 +68,7 @@ Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or
 		},
 	}
 
-	settings.Bind(c.Flags(), settings.Everything)
+	sys.bind(c.Flags(), settings.Everything)
 	f.key.bind(c.Flags())
 	outputFlag(c, &f.output, "table", "json")
 	c.Flags().Var(flagvalue.Int(&f.scanLimit, 0, flagvalue.MaxInt), "scan-limit",
@@ -82,7 +84,7 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string) e
 	}
 
 	l := deadletter.Lookup{Value: value, Kind: f.key.Kind, EventSource: f.key.Source, ScanLimit: f.scanLimit}
-	if f.key.partition != "" {
+	if f.key.partition != "" && !c.Place.Unpartitioned {
 		l.Partition, err = c.Worker.Admission.Partition.ParseValue(f.key.partition)
 		if err != nil {
 			return usageErrorf("--partition-value: %w", err)
@@ -134,7 +136,7 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string) e
 		c.writeTimeline(sys.Stdout, trace)
 	default:
 		c.writeTimeline(sys.Stdout, trace)
-		err = found.table(sys.Stdout)
+		err = found.table(sys.Stdout, c.program.driver().Terms())
 	}
 
 	if err != nil || !absent {
@@ -145,7 +147,7 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string) e
 }
 
 func (c config) trace(
-	ctx context.Context, sys system, store *cosmosstore.Store, l deadletter.Lookup,
+	ctx context.Context, sys system, store driver.Store, l deadletter.Lookup,
 ) (deadletter.Trace, error) {
 	tracer, err := c.tracer(store, c.reviewSettings(sys, false))
 	if err != nil {
@@ -187,16 +189,17 @@ func (c config) notStored(id string, l deadletter.Lookup, trace deadletter.Trace
 		return fmt.Errorf("no committed record was found; the status is %s", joinStrings(trace.Status, ", "))
 	}
 
-	where := c.Cosmos.Database + "/" + c.Cosmos.Container
+	where := c.Place.Name
 	if l.Partition != "" {
 		where += ", partition " + deadletter.Visible(l.Partition)
-	} else if source := c.Worker.Admission.Partition.String(); source != "key" {
+	} else if source := c.Worker.Admission.Partition.String(); source != "key" && !c.Place.Unpartitioned {
 		where += ". WORKER_PARTITION is " + source + ": pass its value with --partition-value"
 	}
 
-	return fmt.Errorf("nothing is stored for this key: there is no document %s in %s. WORKER_KEY is %s; "+
+	return fmt.Errorf("nothing is stored for this key: there is no %s %s in %s. WORKER_KEY is %s; "+
 		"to search the dead letters for another value:  %s",
-		id, where, c.Worker.Admission.KeySource, c.suggest("deadletter list --text=%s", deadletter.ShellWord(l.Value)))
+		c.fill("[[document]]"), id, where,
+		c.Worker.Admission.KeySource, c.suggest("deadletter list --text=%s", deadletter.ShellWord(l.Value)))
 }
 
 func (c config) writeTimeline(out io.Writer, trace deadletter.Trace) {
@@ -245,22 +248,14 @@ type getOutput struct {
 	Claim          string                   `json:"claim,omitempty"`
 	Unknown        string                   `json:"unknown,omitempty"`
 	Missing        []string                 `json:"missing,omitempty"`
-	Documents      []storedDocument         `json:"documents"`
-	Calls          int                      `json:"calls"`
-	Charge         float64                  `json:"charge"`
+	Documents      []driver.Document        `json:"documents,omitzero"`
+	Body           string                   `json:"body,omitempty"`
+	BodyBase64     []byte                   `json:"bodyBase64,omitempty"`
+	*driver.Cost
 	deadletter.Trace
 }
 
-type storedDocument struct {
-	ID         string          `json:"id"`
-	Name       string          `json:"name,omitempty"`
-	Type       string          `json:"type,omitempty"`
-	ModifiedAt time.Time       `json:"modifiedAt,omitzero"`
-	Content    json.RawMessage `json:"content,omitempty"` // nil for a separate inbox record
-	Body       json.RawMessage `json:"body"`              // the whole document
-}
-
-func newGetOutput(id string, i cosmosstore.Inspection) getOutput {
+func newGetOutput(id string, i driver.Inspection) getOutput {
 	r := i.Record
 	s := getOutput{
 		DocumentID:     id,
@@ -277,20 +272,21 @@ func newGetOutput(id string, i cosmosstore.Inspection) getOutput {
 		Unknown:        r.Unknown,
 		Missing:        r.MissingParts,
 		Claim:          claimText(r.Claim),
-		Documents:      []storedDocument{},
-		Calls:          i.Calls,
-		Charge:         i.Charge,
+		Documents:      i.Documents,
+		Cost:           i.Cost,
 	}
 
-	for _, d := range i.Documents {
-		s.Documents = append(s.Documents, storedDocument{d.ID, d.Name, d.Type, d.ModifiedAt, d.Content, d.Body})
+	if utf8.Valid(i.Body) {
+		s.Body = string(i.Body)
+	} else {
+		s.BodyBase64 = i.Body
 	}
 
 	return s
 }
 
-func (s getOutput) table(out io.Writer) error {
-	sequence, hash, stale := "", "", ""
+func (s getOutput) table(out io.Writer, t terms.Terms) error {
+	sequence, hash, stale, cost := "", "", "", ""
 	if s.SequenceNumber != 0 {
 		sequence = strconv.FormatInt(s.SequenceNumber, 10)
 	}
@@ -300,9 +296,12 @@ func (s getOutput) table(out io.Writer) error {
 	if s.Stale {
 		stale = "a newer version was already stored; only the inbox record was committed"
 	}
+	if s.Cost != nil {
+		cost = fmt.Sprintf("%d request(s), %.2f request units", s.Calls, s.Charge)
+	}
 
 	writeFields(out, [][2]string{
-		{"document id", s.DocumentID},
+		{t.Fill("[[document id]]"), s.DocumentID},
 		{"key", s.Key},
 		{"program", strings.TrimSpace(s.Program + " " + s.ProgramVersion)},
 		{"message id", s.MessageID},
@@ -315,8 +314,15 @@ func (s getOutput) table(out io.Writer) error {
 		{"claim", s.Claim},
 		{"unknown format", s.Unknown},
 		{"missing", strings.Join(s.Missing, ", ")},
-		{"read with", fmt.Sprintf("%d request(s), %.2f request units", s.Calls, s.Charge)},
+		{"read with", cost},
 	})
+
+	if body := s.Body + string(s.BodyBase64); body != "" {
+		fmt.Fprintln(out, "\nbody")
+		for line := range strings.Lines(deadletter.Indented([]byte(body))) {
+			fmt.Fprintln(out, strings.TrimSuffix(line, "\n"))
+		}
+	}
 
 	for _, d := range s.Documents {
 		fmt.Fprintln(out)

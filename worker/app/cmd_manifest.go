@@ -21,7 +21,7 @@ const migrateTimeout = time.Minute
 
 func newManifest(sys system) *cobra.Command {
 	c := newCommandGroup("manifest", "Show or change the stored settings that identify a message")
-	settings.Bind(c.PersistentFlags(), settings.Everything)
+	sys.bind(c.PersistentFlags(), settings.Everything)
 	c.AddCommand(newManifestShow(sys), newManifestMigrate(sys))
 	return c
 }
@@ -30,10 +30,10 @@ func newManifestShow(sys system) *cobra.Command {
 	var output string
 	c := &cobra.Command{
 		Use:   "show",
-		Short: "List every generation of the container's consumer manifest (read-only)",
+		Short: "List every generation of the [[container]]'s consumer manifest (read-only)",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, err := resolve(sys, c.Flags(), settings.Store)
+			cfg, err := resolve(sys, c.Flags(), settings.Storing)
 			if err != nil {
 				return err
 			}
@@ -43,8 +43,8 @@ func newManifestShow(sys system) *cobra.Command {
 			case err != nil:
 				return err
 			case len(log) == 0:
-				return withCode(exitAbsent, fmt.Errorf("container %s/%s has no consumer manifest. "+
-					"The worker creates it when it starts", cfg.Cosmos.Database, cfg.Cosmos.Container))
+				return withCode(exitAbsent, fmt.Errorf("%s %s has no consumer manifest. "+
+					"The worker creates it when it starts", cfg.Place.Noun, cfg.Place.Name))
 			case output == "json":
 				return writeJSON(sys.Stdout, log)
 			}

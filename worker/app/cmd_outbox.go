@@ -26,7 +26,7 @@ func newOutbox(sys system) *cobra.Command {
 Workers send these messages automatically once their destination accepts them. Use these commands
 to see why one is waiting, to send it now, or to give it up. They need the worker's settings.`
 
-	settings.Bind(c.PersistentFlags(), settings.Everything)
+	sys.bind(c.PersistentFlags(), settings.Everything)
 	c.AddCommand(newOutboxList(sys), newOutboxShow(sys), newOutboxSend(sys), newOutboxDiscard(sys))
 	return c
 }
@@ -95,7 +95,7 @@ Exit codes: 0 success (also for an empty list), 1 all or part of the store canno
 					return err
 				}
 				if output != "json" {
-					return errors.Join(writeOutboxTable(sys.Stdout, found, limit), err)
+					return errors.Join(r.config.writeOutboxTable(sys.Stdout, found, limit), err)
 				}
 
 				all := make([]outboxJSON, len(found))
@@ -113,13 +113,13 @@ Exit codes: 0 success (also for an empty list), 1 all or part of the store canno
 	return c
 }
 
-func writeOutboxTable(out io.Writer, outboxes []worker.Unsent, limit int) error {
+func (c config) writeOutboxTable(out io.Writer, outboxes []worker.Unsent, limit int) error {
 	if len(outboxes) == 0 {
 		_, err := fmt.Fprintln(out, "No messages are waiting to be sent.")
 		return err
 	}
 
-	rows := [][]any{{"AGE", "DOCUMENT ID", "PARTITION", "MESSAGES", "TO", "ATTEMPTS", "CAUSE"}}
+	rows := [][]any{{"AGE", c.fill("[[DOCUMENT ID]]"), "PARTITION", "MESSAGES", "TO", "ATTEMPTS", "CAUSE"}}
 	for _, u := range outboxes {
 		rows = append(rows, []any{
 			u.Age.Round(time.Second),
@@ -150,7 +150,7 @@ func newOutboxShow(sys system) *cobra.Command {
 		Use:   "show KEY",
 		Short: "Show the unsent messages of a key in full",
 		Long: `Show the unsent messages of a key in full. KEY is the incoming message's key, as for get, or a
-document ID from the list.
+[[document ID]] from the list.
 
 Exit codes: 0 found, 1 the store cannot be read, 2 invalid settings or arguments, 4 not found.`,
 		Args: cobra.ExactArgs(1),
@@ -163,7 +163,7 @@ Exit codes: 0 found, 1 the store cannot be read, 2 invalid settings or arguments
 				if output == "json" {
 					return writeJSON(sys.Stdout, newOutboxJSON(u, true))
 				}
-				return writeOutbox(sys.Stdout, u)
+				return r.config.writeOutbox(sys.Stdout, u)
 			})
 		},
 	}
@@ -173,9 +173,9 @@ Exit codes: 0 found, 1 the store cannot be read, 2 invalid settings or arguments
 	return c
 }
 
-func writeOutbox(out io.Writer, u worker.Unsent) error {
+func (c config) writeOutbox(out io.Writer, u worker.Unsent) error {
 	writeFields(out, [][2]string{
-		{"document id", u.DocumentID},
+		{c.fill("[[document id]]"), u.DocumentID},
 		{"partition", u.Partition},
 		{"state", outboxState(u)},
 		{"cause", outboxCause(u)},
@@ -211,7 +211,7 @@ func (r *review) pending(ctx context.Context, key keyFlags, value string) (worke
 	}
 
 	lookup := func(id string) (worker.Unsent, error) {
-		if partition == "" && !admission.Partition.IsKey() {
+		if partition == "" && !admission.Partition.IsKey() && !r.config.Place.Unpartitioned {
 			return r.searchOutbox(ctx, id)
 		}
 		return r.store.Pending(ctx, partition, id)
@@ -340,8 +340,8 @@ func newOutboxDiscard(sys system) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "discard KEY",
 		Short: "Archive the unsent messages of a key and stop retrying them",
-		Long: `Archive the unsent messages of a key in the container and stop retrying them. The committed
-documents stay, and a session that was waiting for the messages continues. Without --execute this
+		Long: `Archive the unsent messages of a key in the [[container]] and stop retrying them. The committed
+[[documents]] stay, and a session that was waiting for the messages continues. Without --execute this
 is a dry run. The action is journalled; see deadletter log.
 
 Exit codes: 0 success, 1 failure, 2 invalid settings or arguments, 4 the key has no unsent messages.`,

@@ -31,7 +31,7 @@ func newRetries(sys system) *cobra.Command {
 
 By default the commands work on the deferred messages in the queue. Sessions and messages that wait under a lock
 are known only to the replica that holds them: run the command next to it with --local.`
-	settings.Bind(c.PersistentFlags(), settings.Everything)
+	sys.bind(c.PersistentFlags(), settings.Everything)
 	c.PersistentFlags().Bool("local", false, "ask the worker on this machine, at WORKER_HEALTH_ADDRESS")
 	c.AddCommand(newRetriesList(sys), newRetriesNow(sys))
 	return c

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
 
@@ -44,7 +44,7 @@ settings that conflict with the consumer manifest.`,
 		},
 	}
 
-	settings.Bind(c.Flags(), settings.Everything)
+	sys.bind(c.Flags(), settings.Everything)
 	return c
 }
 
@@ -107,7 +107,7 @@ const defaultGCPercent = 400
 type source struct {
 	name     string // empty in a program that has no sources
 	worker   *worker.Worker
-	store    *cosmosstore.Store
+	store    driver.Store
 	outcomes *summary
 	env      *Env
 }

@@ -58,7 +58,7 @@ Exit codes: 0 if all were sent, 1 if a send failed, 2 for invalid input, setting
 		},
 	}
 
-	settings.Bind(c.Flags(), settings.Sending)
+	sys.bind(c.Flags(), settings.Sending)
 	c.Flags().BoolVar(&checkOnly, "check", false, "validate the input without sending")
 	return c
 }

@@ -31,6 +31,11 @@ type config struct {
 	serving bool
 }
 
+// bind adds the flags of the program's settings in a scope.
+func (s system) bind(flags *pflag.FlagSet, scope settings.Scope) {
+	s.program.declaration().Bind(flags, scope)
+}
+
 // resolve reads the settings of the one source that a command selects.
 func resolve(sys system, flags *pflag.FlagSet, scope settings.Scope) (config, error) {
 	if len(sys.program.Sources) > 1 && selectedSource(flags) == "" {
@@ -56,7 +61,7 @@ func resolveSources(sys system, flags *pflag.FlagSet, scope settings.Scope) ([]c
 	all := make([]config, len(values))
 	for i, v := range values {
 		p := sys.source(v.Source)
-		all[i] = config{Values: v, program: p, command: sys.commandOf(p), given: givenFlags(flags)}
+		all[i] = config{Values: v, program: p, command: sys.commandOf(p), given: sys.givenFlags(flags)}
 	}
 
 	return all, nil
@@ -79,11 +84,11 @@ func (s system) settingsInput(flags *pflag.FlagSet) settings.Input {
 }
 
 // givenFlags returns the settings that were passed as flags, each after a space.
-func givenFlags(flags *pflag.FlagSet) string {
+func (s system) givenFlags(flags *pflag.FlagSet) string {
 	var given strings.Builder
-	for _, s := range settings.List() {
-		if f := flags.Lookup(s.Flag); f != nil && f.Changed {
-			given.WriteString(" --" + s.Flag + "=" + deadletter.ShellWord(f.Value.String()))
+	for _, setting := range s.program.declaration().Settings() {
+		if f := flags.Lookup(setting.Flag); f != nil && f.Changed {
+			given.WriteString(" --" + f.Name + "=" + deadletter.ShellWord(f.Value.String()))
 		}
 	}
 	return given.String()

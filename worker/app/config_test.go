@@ -21,7 +21,7 @@ const (
 func loadConfig(t *testing.T, environ []string, args ...string) (config, error) {
 	t.Helper()
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
-	settings.Bind(flags, settings.Everything)
+	testProgram().declaration().Bind(flags, settings.Everything)
 	require.NoError(t, flags.Parse(args))
 	return resolve(system{testProgram(), Process{Environ: environ}}, flags, settings.Everything)
 }

@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-	"github.com/Azure/azure-sdk-for-go/sdk/tracing/azotel"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 )
 
 // serviceBus returns a client with a dedicated connection.
@@ -64,16 +63,14 @@ func (c config) workerConfig(t *telemetry) worker.Config {
 	return w
 }
 
-// storeOptions returns the complete store options.
-func (c config) storeOptions(t *telemetry) cosmosstore.Options {
-	o := c.Cosmos
-	o.ApplicationID = applicationID(c.program.Name)
-	o.Logger = t.log
-	if t.tracers != nil {
-		o.Tracing = azotel.NewTracingProvider(t.tracers, nil)
+// openOptions returns what the store needs besides the settings.
+func (c config) openOptions(t *telemetry) driver.Options {
+	return driver.Options{
+		ApplicationID: applicationID(c.program.Name),
+		Logger:        t.log,
+		Tracers:       t.tracers,
+		Serving:       c.serving,
 	}
-
-	return o
 }
 
 // openTimeout bounds the first connection attempt, so an unresponsive store does not delay the
@@ -81,8 +78,12 @@ func (c config) storeOptions(t *telemetry) cosmosstore.Options {
 const openTimeout = 5 * time.Second
 
 // openStore opens the store. It fails only for permanent errors.
-func (c config) openStore(ctx context.Context, t *telemetry) (*cosmosstore.Store, error) {
+func (c config) openStore(ctx context.Context, t *telemetry) (driver.Store, error) {
+	return c.openStoreWith(ctx, c.openOptions(t))
+}
+
+func (c config) openStoreWith(ctx context.Context, o driver.Options) (driver.Store, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	return cosmosstore.Open(ctx, c.storeOptions(t))
+	return c.program.driver().Open(ctx, c.Values, o)
 }

@@ -76,7 +76,7 @@ dropped, dead-lettered again or delivered to other subscribers. Prefer reprocess
 	deadletter.Discard: {
 		short: "Archive and remove dead letters without processing them",
 		long: `Discarding a message that was not applied needs --accept-warning. Each message is archived in the
-container, for restore, and in a local file, for import.`,
+[[container]], for restore, and in a local file, for import.`,
 	},
 	deadletter.Resolve: {
 		short: "Record whether the external call of an interrupted attempt succeeded",
@@ -84,7 +84,7 @@ container, for restore, and in a local file, for import.`,
 
 --as not-done releases the claim, so the message can be reprocessed. --as done records --outcome as
 the call's result and removes the dead letter. A handler that uses worker.Once then continues and
-stores its documents. For any other handler, only the inbox record is stored.`,
+stores its [[documents]]. For any other handler, only the inbox record is stored.`,
 	},
 }
 

@@ -13,14 +13,14 @@ func newDeadletterDiff(sys system) *cobra.Command {
 	var output string
 	c := &cobra.Command{
 		Use:   "diff SEQUENCE",
-		Short: "Compare a dead letter with the stored document, path by path",
+		Short: "Compare a dead letter with the [[stored document]], path by path",
 		Args:  cobra.ExactArgs(1),
-		Long: `Compare a dead letter with the stored document, using the stored fingerprint settings.
+		Long: `Compare a dead letter with the [[stored document]], using the stored fingerprint settings.
 
 Exit codes: 0 equal, 3 different, 4 nothing is stored or the two cannot be compared.`,
 		RunE: func(c *cobra.Command, args []string) error {
-			return withMessage(c, sys, args, func(_ *review, item deadletter.Item) error {
-				return diff(sys, item, output)
+			return withMessage(c, sys, args, func(r *review, item deadletter.Item) error {
+				return r.diff(sys, item, output)
 			})
 		},
 	}
@@ -29,7 +29,7 @@ Exit codes: 0 equal, 3 different, 4 nothing is stored or the two cannot be compa
 	return c
 }
 
-func diff(sys system, item deadletter.Item, output string) error {
+func (r *review) diff(sys system, item deadletter.Item, output string) error {
 	switch {
 	case item.Verdict.Kind == deadletter.Undecided:
 		return fmt.Errorf("%s", item.Verdict.Meaning())
@@ -51,14 +51,15 @@ func diff(sys system, item deadletter.Item, output string) error {
 			return err
 		}
 	case len(changes) == 0:
-		fmt.Fprintln(sys.Stdout, "The message and the stored document are the same.")
+		fmt.Fprintln(sys.Stdout, r.config.fill("The message and the [[stored document]] are the same."))
 	default:
 		writeChanges(sys.Stdout, changes)
 	}
 
 	if len(changes) > 0 {
 		return withCode(exitDifferent,
-			fmt.Errorf("they differ at %d path(s); - is the stored document, + is this message", len(changes)))
+			fmt.Errorf("they differ at %d path(s); - is the %s, + is this message", len(changes),
+				r.config.fill("[[stored document]]")))
 	}
 
 	return nil

@@ -110,7 +110,7 @@ func TestJournal_KeepsLargeSequenceNumbersAndBodies(t *testing.T) {
 	require.NoError(t, err)
 	defer store.Close()
 
-	journal := cosmosJournal{store.Journal()}
+	journal := store.Journal()
 
 	const first = 66 << 48
 	for n := range int64(3) {

@@ -38,8 +38,8 @@ the queue and no dead letter is removed.`,
 
 			if newKey {
 				fmt.Fprintln(sys.Stderr,
-					"warning: a new key creates a second set of documents, such as a second order. "+
-						"Those stored under the old key stay unchanged.")
+					sys.fill("warning: a new key creates a second set of [[documents]], such as a second order. "+
+						"Those stored under the old key stay unchanged."))
 			}
 
 			t.resolveOriginals = execute && !keepOriginals && t.Command.Action == deadletter.Reprocess
@@ -57,7 +57,7 @@ the queue and no dead letter is removed.`,
 		Var(flagvalue.Enum(&t.Command.Action, deadletter.Reprocess, deadletter.Resubmit), "as",
 			"how to import the messages")
 	c.Flags().
-		BoolVar(&newKey, "new-key", false, "accept changed keys; each creates new documents beside any stored ones")
+		BoolVar(&newKey, "new-key", false, "accept changed keys; each creates new [[documents]] beside any stored ones")
 	c.Flags().BoolVar(&execute, "execute", false, "apply the messages; the default is a dry run")
 	return c
 }

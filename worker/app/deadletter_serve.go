@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/internal/deadletter/page"
+	"github.com/orderworker/orderworker/internal/loopback"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
@@ -97,7 +97,7 @@ func (f *serveFlags) configureAccess(sys system) error {
 	switch {
 	case err != nil:
 		return usageErrorf("--address %q is not an address such as 127.0.0.1:8090", f.address)
-	case !cosmosstore.Loopback(host) && !proxied:
+	case !loopback.Is(host) && !proxied:
 		return usageErrorf("--address %s is reachable from other machines without sign-in. "+
 			"Listen on 127.0.0.1, or use --auth or --behind-proxy", f.address)
 	case proxied && f.Actor != "":
@@ -126,7 +126,7 @@ func (f *serveFlags) configureAccess(sys system) error {
 }
 
 func isOrigin(u *url.URL) bool {
-	secure := u.Scheme == "https" || u.Scheme == "http" && cosmosstore.Loopback(u.Hostname())
+	secure := u.Scheme == "https" || u.Scheme == "http" && loopback.Is(u.Hostname())
 	return secure && u.Host != "" && strings.TrimSuffix(u.String(), "/") == u.Scheme+"://"+u.Host
 }
 

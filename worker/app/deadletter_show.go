@@ -118,6 +118,9 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 		fmt.Fprintf(&b, "Note: %s\n", deadletter.Visible(n))
 	}
 
+	if item.Verdict.Kind == deadletter.Conflict && item.Absence != "" && item.Absence == r.Settings().BodyNotKept {
+		fmt.Fprintf(&b, "Note: %s\n", item.Absence)
+	}
 	if len(others) > 0 {
 		fmt.Fprintf(&b,
 			"Note: %d other dead letter(s) have this key and different content, starting with %d.\n",
@@ -127,7 +130,7 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 	rows := [][2]string{
 		{"message id", m.MessageID},
 		{"key", m.Key},
-		{"document id", m.DocumentID},
+		{r.config.fill("[[document id]]"), m.DocumentID},
 		{"enqueued", enqueuedText(m.EnqueuedAt)},
 	}
 
@@ -216,7 +219,7 @@ func (r *review) showOffers(out io.Writer, m messageJSON) {
 		fmt.Fprintln(out, "  wait, then check again:")
 		command("show", "")
 	case deadletter.Compare:
-		fmt.Fprintln(out, "  diff: Shows where the message and the stored document differ.")
+		fmt.Fprintln(out, r.config.fill("  diff: Shows where the message and the [[stored document]] differ."))
 		command("diff", "")
 	case deadletter.Export:
 		fmt.Fprintln(out, "  export: Writes the whole message to a file.")

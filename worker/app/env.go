@@ -12,6 +12,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 )
 
 // stopTimeout bounds all of a source's [Env.OnStop] functions together.
@@ -26,11 +27,13 @@ type Env struct {
 	// Credential is the one that the worker uses. It is nil if both services use keys and
 	// [Program.Credential] is not set.
 	Credential azcore.TokenCredential
-	// Committer commits HTTP requests to the source's container, with its partition source and
+	// Committer commits HTTP requests to the source's store, with its partition source and
 	// destinations.
 	Committer *worker.Committer
 	// Serving is true for the run command. Start background work only then.
 	Serving bool
+
+	storeHolder
 
 	process   Process
 	handler   worker.Handler
@@ -39,6 +42,9 @@ type Env struct {
 	observers []worker.Observer
 	stops     []func(context.Context) error
 }
+
+// storeHolder lets a driver's package reach the open store.
+type storeHolder = driver.Holder
 
 // Getenv returns an environment variable of the [Process].
 func (e *Env) Getenv(name string) string { return e.process.getenv(name) }
@@ -62,13 +68,14 @@ func (e *Env) Observe(o worker.Observer) { e.observers = append(e.observers, o) 
 func (e *Env) OnStop(stop func(context.Context) error) { e.stops = append(e.stops, stop) }
 
 // setUp runs the program's Setup. On success the caller must call stop before closing the store.
-func (c config) setUp(ctx context.Context, sys system, store worker.Store, t *telemetry) (*Env, error) {
+func (c config) setUp(ctx context.Context, sys system, store driver.Store, t *telemetry) (*Env, error) {
 	e := &Env{
-		Logger:     t.log,
-		Credential: c.Credential,
-		Serving:    c.serving,
-		process:    sys.Process,
-		handler:    c.program.Handler,
+		Logger:      t.log,
+		Credential:  c.Credential,
+		Serving:     c.serving,
+		storeHolder: driver.Hold(store),
+		process:     sys.Process,
+		handler:     c.program.Handler,
 	}
 	if c.program.Setup == nil {
 		return e, nil

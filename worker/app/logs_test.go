@@ -16,6 +16,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 	"github.com/orderworker/orderworker/worker/identity"
 )
@@ -158,7 +159,7 @@ func TestCheck_WarnsOfAssignedIDs(t *testing.T) {
 	code, r, stderr := runCheck(t, settings, "--peek", "10")
 	require.Equal(t, exitOK, code, stderr)
 	require.Len(t, r.Findings, 1)
-	require.Equal(t, severityWarning, r.Findings[0].Severity)
+	require.Equal(t, driver.Warning, r.Findings[0].Severity)
 	require.Contains(t, r.Findings[0].Text,
 		"1 message(s) have a MessageId that looks assigned by the broker, of 2 peeked")
 	require.Contains(t, r.Findings[0].Fix, "WORKER_KEY")

@@ -16,14 +16,15 @@ import (
 // manifestTimeout leaves time for the first token, which the Azure CLI can take seconds to return.
 const manifestTimeout = 15 * time.Second
 
-// readManifest returns the container's manifest. It opens a separate store, because the manifest
+// readManifest returns the store's manifest. It opens a separate store, because the manifest
 // determines the options for the command's main store.
 func (c config) readManifest(ctx context.Context) (manifest.Log, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
 	defer cancel()
 
-	c.Cosmos.ManifestOnly = true
-	store, err := c.openStore(ctx, noopTelemetry())
+	o := c.openOptions(noopTelemetry())
+	o.ManifestOnly = true
+	store, err := c.openStoreWith(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -121,9 +122,9 @@ func (c config) warnUnverified(sys system) bool {
 	}
 
 	a := c.Worker.Admission
-	fmt.Fprintf(sys.Stderr, "warning: container %s/%s has no consumer manifest for %s. Unless the worker is %s "+
-		"with this container, key %s, partition %s and consumer %q, a message may be applied twice or lost.\n",
-		c.Cosmos.Database, c.Cosmos.Container, c.Broker.Queue, c.program.Name, a.KeySource, a.Partition, a.Consumer)
+	fmt.Fprintf(sys.Stderr, c.fill("warning: [[container]] %s has no consumer manifest for %s. Unless the worker is %s "+
+		"with this [[container]], key %s, partition %s and consumer %q, a message may be applied twice or lost.\n"),
+		c.Place.Name, c.Broker.Queue, c.program.Name, a.KeySource, a.Partition, a.Consumer)
 	return true
 }
 

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"maps"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -31,11 +30,15 @@ type Program struct {
 	// Summary is a one-line description for the help.
 	Summary string
 
+	// Store is where the program commits: nil for Cosmos DB, or pgapp.Driver{} for PostgreSQL. It
+	// determines the program's settings and some of its commands.
+	Store Store
+
 	// Handler returns the effects of a message. If building it needs flags or the network, return
 	// it from Setup instead.
 	Handler worker.Handler
 	// Types lists the document types that the handler creates, the first document's type first. A
-	// container that cannot hold them is rejected at startup.
+	// container that cannot hold them is rejected at startup. Types and Changes are only for Cosmos DB.
 	Types []string
 	// Changes must be true if the handler changes existing documents. It enables separate inbox
 	// records.
@@ -70,7 +73,7 @@ type Program struct {
 	Setup func(context.Context, *Env) (worker.Handler, error)
 
 	// Sources runs several consumers in one process. Each has its own handler, Setup, queue or
-	// subscription, concurrency and circuit breakers, and inherits Version, Defaults and
+	// subscription, concurrency and circuit breakers, and inherits Version, Store, Defaults and
 	// Credential. Their Setup functions may run concurrently. A variable prefixed with a source's
 	// name, such as SHOP_PAYMENTS_SERVICEBUS_QUEUE for shop-payments, applies only to that source.
 	Sources []Program
@@ -87,8 +90,8 @@ var validName = regexp.MustCompile(`^[a-z][a-z0-9]*(-[a-z0-9]+)*$`)
 // withDefaults returns a copy with defaults applied and passed on to the sources.
 func (p Program) withDefaults() Program {
 	p.Version = cmp.Or(p.Version, builtVersion())
-	p.Summary = cmp.Or(p.Summary, "Idempotent Azure Service Bus consumer that commits to Cosmos DB")
-	p.Sources = slices.Clone(p.Sources)
+	p = p.withStores()
+	p.Summary = cmp.Or(p.Summary, "Idempotent Azure Service Bus consumer that commits to "+p.storeNames())
 	for i := range p.Sources {
 		s := &p.Sources[i]
 		s.Version = cmp.Or(s.Version, p.Version)
@@ -120,6 +123,7 @@ func (p Program) declaration() settings.Declaration {
 		Destinations:       p.Destinations,
 		Defaults:           p.Defaults,
 		Credential:         p.Credential,
+		Store:              p.driver().Settings(),
 	}
 	for _, s := range p.Sources {
 		d.Sources = append(d.Sources, s.declaration())
@@ -130,7 +134,7 @@ func (p Program) declaration() settings.Declaration {
 
 // validate reports all errors together. The store checks Types against the container later.
 func (p Program) validate() error {
-	faults := p.faults()
+	faults := p.withStores().faults()
 	if len(faults) == 0 {
 		return nil
 	}
@@ -152,9 +156,8 @@ func (p Program) faults() []error {
 		"Name is %q; use at most %d lower-case letters, digits and single hyphens, starting with a "+
 			"letter, such as shop-payments",
 		p.Name, maxName)
-	for _, name := range slices.Sorted(maps.Keys(p.Defaults)) {
-		known := slices.ContainsFunc(settings.List(), func(s settings.Setting) bool { return s.Variable == name })
-		check(known, "Defaults has the unknown setting %q", name)
+	for _, fault := range p.declaration().DefaultsFaults() {
+		check(false, "%s", fault)
 	}
 
 	for _, name := range p.Destinations {
@@ -169,13 +172,8 @@ func (p Program) faults() []error {
 
 	check(p.Handler != nil || p.Setup != nil,
 		"Handler is missing; set it, or return one from Setup")
-	check(len(p.Types) > 0 || p.Changes || len(p.Destinations) > 0,
-		"Types is empty; list the document types that the handler creates")
-	seen := map[string]bool{}
-	for _, t := range p.Types {
-		check(t != "", "Types has an empty name")
-		check(!seen[t] || t == "", "Types names %q twice", t)
-		seen[t] = true
+	for _, fault := range p.driver().Faults(p.declaration()) {
+		check(false, "%s", fault)
 	}
 
 	return faults

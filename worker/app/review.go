@@ -7,16 +7,15 @@ import (
 	"fmt"
 	"os"
 	"os/user"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/deadletter/amqpbroker"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
 
@@ -26,7 +25,7 @@ type review struct {
 	config   config
 	env      *Env
 	broker   *amqpbroker.Broker
-	store    *cosmosstore.Store
+	store    driver.Store
 	pipeline *worker.Pipeline
 	sender   worker.Sender
 	journal  deadletter.Journal
@@ -90,7 +89,7 @@ func newReview(c *cobra.Command, sys system, cfg config) (*review, error) {
 	s.Containers = append([]string{r.store.Location()}, movedFrom...)
 	s.ManualClaims = wc.Claim.OnExpired == worker.Intervene && !mayReconcile(r.env.handler)
 
-	r.journal = cosmosJournal{r.store.Journal()}
+	r.journal = r.store.Journal()
 	r.Reviewer = deadletter.NewReviewer(r.broker, r.pipeline, r.journal, s)
 	r.outboxes = deadletter.Outboxes{
 		Reviewer:     r.Reviewer,
@@ -119,14 +118,14 @@ func (c config) reviewBroker(forwarded bool) (*amqpbroker.Broker, error) {
 }
 
 // tracer returns a tracer without a broker.
-func (c config) tracer(store *cosmosstore.Store, s deadletter.Settings) (deadletter.Tracer, error) {
+func (c config) tracer(store driver.Store, s deadletter.Settings) (deadletter.Tracer, error) {
 	admitter, err := admission.New(c.workerConfig(noopTelemetry()).Admission)
 	if err != nil {
 		return deadletter.Tracer{}, withCode(exitUsage, err)
 	}
 
 	t := deadletter.Tracer{
-		Journal:  cosmosJournal{store.Journal()},
+		Journal:  store.Journal(),
 		Store:    store,
 		Admitter: admitter,
 		Settings: s,
@@ -163,33 +162,27 @@ func (r *review) close() {
 
 func (c config) reviewSettings(sys system, forwarded bool) deadletter.Settings {
 	a := c.Worker.Admission
-	account := strings.TrimSuffix(strings.TrimSuffix(c.Cosmos.Endpoint, "/"), ":443") // the portal adds the port
-	s := deadletter.Settings{
-		Scope: deadletter.Scope{
-			Key:       a.KeySource.String(),
-			Partition: a.Partition.String(),
-			Consumer:  a.Consumer,
-			Endpoint:  account,
-			Database:  c.Cosmos.Database,
-			Container: c.Cosmos.Container,
-			Namespace: c.Broker.Host(),
-		},
-		Program:          c.program.Name,
-		Version:          c.program.Version,
-		Claims:           c.Worker.Claim.Lease > 0,
-		RawBodies:        a.Content == admission.Bytes,
-		ArchiveRetention: c.Review.ArchiveRetention,
-		Owners:           c.history.Programs(),
-		OverlapUntil:     c.overlapUntil(),
-		Commands:         sys.commands(),
-		Queue:            c.Broker.Queue,
-		Lock:             c.Worker.LockDuration,
-		KeyMemory:        c.Cosmos.InboxRecordTTL,
-		RequiresSession:  c.Worker.Sessions,
-		StopsSessions:    c.Worker.StopSessions,
-		Forwarded:        forwarded,
-		MaxDeliveries:    c.Worker.MaxDeliveryCount,
-	}
+	s := c.program.driver().Review(c.Values)
+
+	s.Scope.Key = a.KeySource.String()
+	s.Scope.Partition = a.Partition.String()
+	s.Scope.Consumer = a.Consumer
+	s.Scope.Namespace = c.Broker.Host()
+
+	s.Program = c.program.Name
+	s.Version = c.program.Version
+	s.Claims = c.Worker.Claim.Lease > 0
+	s.RawBodies = a.Content == admission.Bytes
+	s.ArchiveRetention = c.Review.ArchiveRetention
+	s.Owners = c.history.Programs()
+	s.OverlapUntil = c.overlapUntil()
+	s.Commands = sys.commands()
+	s.Queue = c.Broker.Queue
+	s.Lock = c.Worker.LockDuration
+	s.RequiresSession = c.Worker.Sessions
+	s.StopsSessions = c.Worker.StopSessions
+	s.Forwarded = forwarded
+	s.MaxDeliveries = c.Worker.MaxDeliveryCount
 	if c.Review.DuplicateWindow != settings.UnknownWindow {
 		s.Duplicates = deadletter.DuplicateDetection{Known: true, Window: c.Review.DuplicateWindow}
 	}

@@ -74,7 +74,7 @@ func newRoot(sys system) *cobra.Command {
 	root.SetIn(sys.Stdin)
 	root.SetOut(sys.Stdout)
 	root.SetErr(sys.Stderr)
-	root.SetUsageFunc(usage)
+	root.SetUsageFunc(sys.usage)
 	if len(sys.program.Sources) > 0 {
 		root.PersistentFlags().
 			Var(flagvalue.Enum(new(string), sys.sourceNames()...), sourceFlag,
@@ -82,8 +82,13 @@ func newRoot(sys system) *cobra.Command {
 	}
 
 	root.AddCommand(newRun(sys), newCheck(sys), newSend(sys), newGet(sys), newDeadletter(sys), newOutbox(sys),
-		newRetries(sys), newManifest(sys), newCapacity(sys), newHealthcheck(sys), newVersion(sys))
+		newRetries(sys), newManifest(sys), newHealthcheck(sys), newVersion(sys))
+	root.AddCommand(sys.storeCommands()...)
 	addDeprecated(root)
+	for _, c := range root.Commands() {
+		sys.fillHelp(c)
+	}
+
 	return root
 }
 
@@ -98,21 +103,25 @@ func newCommandGroup(use, short string) *cobra.Command {
 }
 
 // usage lists a command's own flags first, then the shared settings in table order. A secret has no
-// flag, and is listed if the setting before it is.
-func usage(c *cobra.Command) error {
-	table, secrets, shown := &pflag.FlagSet{SortFlags: false}, "", false
-	for _, s := range settings.List() {
-		if s.Flag == "" {
-			if shown {
-				secrets += fmt.Sprintf("  %-30s %s\n", s.Variable, s.Help)
-			}
-			continue
-		}
-		f := c.Flag(s.Flag)
-		if shown = f != nil; shown {
+// flag, and is listed if another setting of its service is.
+func (s system) usage(c *cobra.Command) error {
+	service := func(s settings.Setting) string { return strings.Split(s.Variable, "_")[0] }
+	all := s.program.declaration().Settings()
+
+	table, shown := &pflag.FlagSet{SortFlags: false}, map[string]bool{}
+	for _, setting := range all {
+		if f := c.Flag(setting.Flag); f != nil {
 			of := *f
 			table.AddFlag(&of)
 			f.Hidden = true // omit it from cobra's flag list
+			shown[service(setting)] = true
+		}
+	}
+
+	secrets := ""
+	for _, setting := range all {
+		if setting.Flag == "" && shown[service(setting)] {
+			secrets += fmt.Sprintf("  %-30s %s\n", setting.Variable, setting.Help)
 		}
 	}
 

@@ -170,7 +170,7 @@ func TestHelp_ListsFlagsBeforeSettings(t *testing.T) {
 		"the settings are in the order of their table")
 	c, err := loadConfig(t, []string{namespaceEnv, endpointEnv}, "--inbox-record")
 	require.NoError(t, err)
-	require.True(t, c.Cosmos.InboxRecords, "a bool needs no value")
+	require.True(t, cosmosOptions(c.Values).InboxRecords, "a bool needs no value")
 }
 
 // Sequence numbers are per queue, so a suggested command must target the same queue.

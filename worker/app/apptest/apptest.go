@@ -11,6 +11,11 @@
 //		summary := worker.Stop()
 //	}
 //
+// A PostgreSQL program needs a database, which package pgtest provides:
+//
+//	env := apptest.Start(t, nil, "POSTGRES_URL="+pgtest.URL(t))
+//	env.Run(program(), "migrate")
+//
 // To test a handler without the program around it, see package workertest.
 package apptest
 
@@ -94,20 +99,31 @@ func (e *Env) Command(p app.Program, stdin string, args ...string) (code int, st
 	<-time.After(commandDelay)
 
 	var out, errs bytes.Buffer
-	process := e.process(args, &out, &errs)
+	process := e.process(p, args, &out, &errs)
 	process.Stdin = strings.NewReader(stdin)
 	code = app.Run(e.t.Context(), p, process)
 	return code, out.String(), errs.String()
 }
 
-func (e *Env) process(args []string, stdout, stderr *bytes.Buffer) app.Process {
+func (e *Env) process(p app.Program, args []string, stdout, stderr *bytes.Buffer) app.Process {
+	environ := slices.Clone(e.environ)
+	if !usesDefaultStore(p) { // it would warn of each variable
+		environ = slices.DeleteFunc(environ, func(pair string) bool {
+			return strings.HasPrefix(pair, "COSMOS_") && slices.Contains(e.Services.Environ(), pair)
+		})
+	}
+
 	return app.Process{
 		Args:    args,
-		Environ: slices.Clone(e.environ),
+		Environ: environ,
 		Stdin:   strings.NewReader(""),
 		Stdout:  stdout,
 		Stderr:  stderr,
 	}
+}
+
+func usesDefaultStore(p app.Program) bool {
+	return p.Store == nil && (len(p.Sources) == 0 || slices.ContainsFunc(p.Sources, usesDefaultStore))
 }
 
 // A Worker is a program running in the test process.
@@ -126,7 +142,7 @@ func (e *Env) Work(p app.Program, flags ...string) *Worker {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(e.t.Context()))
 	w := &Worker{t: e.t, cancel: cancel, exitCode: make(chan int, 1)}
 
-	process := e.process(append([]string{"run"}, flags...), &w.stdout, &w.stderr)
+	process := e.process(p, append([]string{"run"}, flags...), &w.stdout, &w.stderr)
 	go func() { w.exitCode <- app.Run(ctx, p, process) }()
 	e.t.Cleanup(func() { w.Stop() })
 	return w

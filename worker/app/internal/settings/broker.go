@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/internal/connstring"
+	"github.com/orderworker/orderworker/internal/loopback"
 )
 
 // Broker locates a source's queue or subscription in Service Bus.
@@ -112,7 +112,7 @@ func (d *draft) checkConnectionString() errorList {
 		return l
 	}
 
-	local := cosmosstore.Loopback(parts.Hostname())
+	local := loopback.Is(parts.Hostname())
 	l.add(!local && !d.allowKeys, env,
 		"connection strings are only for local emulators. Set SERVICEBUS_NAMESPACE_FQDN and use a "+
 			"managed identity, or set WORKER_ALLOW_KEYS=true")

@@ -11,92 +11,84 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/orderworker/orderworker/cosmosstore"
+	"github.com/orderworker/orderworker/internal/loopback"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 )
 
-// This file holds the settings, checks and derived options of the Cosmos DB store.
+// Cosmos is the default [Store]. Once completed, its options lack only telemetry and the application
+// ID.
+type Cosmos struct{ cosmosstore.Options }
 
-func (d *draft) cosmosAccountSettings() []Setting {
+// Table implements [Store].
+func (c *Cosmos) Table() StoreTable {
+	return StoreTable{Name: "Cosmos DB", Connection: c.accountSettings(), Inbox: c.inboxSettings()}
+}
+
+// Clone implements [Store].
+func (c *Cosmos) Clone() Store { return &Cosmos{c.Options} }
+
+func (c *Cosmos) accountSettings() []Setting {
 	return []Setting{
 		{
 			Variable: "COSMOS_ENDPOINT",
 			Flag:     "cosmos-endpoint",
-			value:    flagvalue.New("string", &d.cosmos.Endpoint, cosmosValue),
+			Value:    flagvalue.New("string", &c.Endpoint, cosmosValue),
 			Help:     "Cosmos DB account endpoint, such as https://shop.documents.azure.com",
 		},
 		{
 			Variable: "COSMOS_KEY",
-			value:    flagvalue.New("string", &d.cosmos.Key, cosmosValue),
+			Value:    flagvalue.New("string", &c.Key, cosmosValue),
 			Help:     "account key, instead of an identity; local emulators only unless WORKER_ALLOW_KEYS is true",
 		},
 		{
 			Variable: "COSMOS_DATABASE",
 			Flag:     "database",
 			Default:  "orders",
-			value:    flagvalue.String(&d.cosmos.Database),
+			Value:    flagvalue.String(&c.Database),
 			Help:     "Cosmos DB database",
 		},
 		{
 			Variable: "COSMOS_CONTAINER",
 			Flag:     "container",
 			Default:  "orders",
-			value:    flagvalue.String(&d.cosmos.Container),
+			Value:    flagvalue.String(&c.Container),
 			Help:     "Cosmos DB container",
 		},
 	}
 }
 
-func (d *draft) cosmosInboxSettings() []Setting {
+func (c *Cosmos) inboxSettings() []Setting {
 	return []Setting{
 		{
 			Variable: "WORKER_INBOX_RECORD",
 			Flag:     "inbox-record",
 			Default:  "false",
-			value:    d.inboxRecordValue(),
+			Value:    c.inboxRecordValue(),
 			Help:     "store the inbox record as a separate small document in the message's logical partition",
 		},
 		{
 			Variable: "WORKER_INBOX_RECORD_TTL",
 			Flag:     "inbox-record-ttl",
-			value:    flagvalue.Duration(&d.cosmos.InboxRecordTTL, time.Minute, flagvalue.MaxDuration),
+			Value:    flagvalue.Duration(&c.InboxRecordTTL, time.Minute, flagvalue.MaxDuration),
 			Help: "time to live of separate inbox records, which is the deduplication window; empty means " +
 				"forever",
 		},
 		{
 			Variable: "WORKER_READ_MARKERS",
 			Flag:     "read-markers",
-			value:    flagvalue.Bool(&d.cosmos.ReadMarkers),
+			Value:    flagvalue.Bool(&c.ReadMarkers),
 			Help: "also look for the markers of release 2d238b6, at one request per commit; empty follows " +
 				"WORKER_INBOX_RECORD",
 		},
 	}
 }
 
-func (d *draft) cosmosLifetimeSettings() []Setting {
-	return []Setting{
-		{
-			Variable: "WORKER_MESSAGE_TTL",
-			Flag:     "message-ttl",
-			Default:  "336h",
-			value:    flagvalue.Duration(&d.cosmos.Lifetime.TimeToLive, time.Second, flagvalue.MaxDuration),
-			Help:     "the queue's message time to live",
-		},
-		{
-			Variable: "WORKER_REVIEW_WINDOW",
-			Flag:     "review-window",
-			Default:  "336h",
-			value:    flagvalue.Duration(&d.cosmos.Lifetime.Review, 0, flagvalue.MaxDuration),
-			Help:     "how long after arrival a dead letter may still be reprocessed",
-		},
-	}
-}
-
 // inboxRecordValue parses WORKER_INBOX_RECORD. A deployment that sets it may have written markers,
 // so it is also the default of WORKER_READ_MARKERS, which comes later in the settings table.
-func (d *draft) inboxRecordValue() pflag.Value {
-	return flagvalue.New("bool", &d.cosmos.InboxRecords, func(v string) (bool, error) {
-		err := flagvalue.Bool(&d.cosmos.ReadMarkers).Set(v)
-		return d.cosmos.ReadMarkers, err
+func (c *Cosmos) inboxRecordValue() pflag.Value {
+	return flagvalue.New("bool", &c.InboxRecords, func(v string) (bool, error) {
+		err := flagvalue.Bool(&c.ReadMarkers).Set(v)
+		return c.ReadMarkers, err
 	})
 }
 
@@ -112,51 +104,60 @@ func cosmosValue[T ~string](v string) (T, error) {
 	return T(strings.TrimSpace(v)), nil
 }
 
-// cosmosNeedsCredential reports whether the store authenticates with an identity.
-func (d *draft) cosmosNeedsCredential() bool { return d.cosmos.Key == "" }
+// NeedsCredential implements [Store].
+func (c *Cosmos) NeedsCredential() bool { return c.Key == "" }
 
-// inboxRecords reports whether inbox records are separate documents. They must be whenever a
-// message's first document might be missing, changed, or in a shared partition, and for claims.
-func (d *draft) inboxRecords() bool {
-	return d.cosmos.InboxRecords || d.needsInboxRecords || d.program.Changes || d.program.Claim.Lease > 0 ||
-		len(d.program.Types) == 0 || !d.worker.Admission.Partition.IsKey()
-}
+// Complete implements [Store].
+func (c *Cosmos) Complete(with Context) Place {
+	p, w := with.Program, with.Worker
 
-// cosmosOptions completes the parsed options with what the program and the worker imply.
-func (d *draft) cosmosOptions() cosmosstore.Options {
-	o := d.cosmos
-	o.Types = d.program.Types
-	o.Partition = d.worker.Admission.Partition
-	o.InboxRecords = d.inboxRecords()
-	o.Outbox = len(d.worker.Outbox.Destinations) > 0
-	o.Lifetime.Lock = d.worker.LockDuration
-	o.Lifetime.Deliveries = d.worker.MaxDeliveryCount
-	if d.cosmosNeedsCredential() {
-		o.Credential = d.credential
+	// Inbox records must be separate documents whenever a message's first document might be missing,
+	// changed, or in a shared partition, and for claims.
+	c.InboxRecords = c.InboxRecords || with.NeedsInboxRecords || p.Changes || p.Claim.Lease > 0 ||
+		len(p.Types) == 0 || !w.Admission.Partition.IsKey()
+
+	c.Types = p.Types
+	c.Partition = w.Admission.Partition
+	c.Outbox = len(w.Outbox.Destinations) > 0
+	c.Lifetime = cosmosstore.Lifetime{
+		Lock:       w.LockDuration,
+		Deliveries: w.MaxDeliveryCount,
+		TimeToLive: with.MessageTTL,
+		Review:     with.ReviewWindow,
+	}
+	if c.NeedsCredential() {
+		c.Credential = with.Credential
 	}
 
-	return o
+	name := c.Database + "/" + c.Container
+	return Place{
+		Noun:     "container",
+		Variable: "COSMOS_CONTAINER",
+		Name:     name,
+		Address:  c.Endpoint,
+		ID:       accountHost(c.Endpoint) + "/" + name,
+	}
 }
 
-// checkCosmos validates the Cosmos DB settings.
-func (d *draft) checkCosmos() errorList {
+// Check implements [Store].
+func (c *Cosmos) Check(with Context) (problems []Problem) {
 	var l errorList
-	l.add(
-		d.cosmos.Endpoint == "",
-		"COSMOS_ENDPOINT",
-		"not set. Set it to the account endpoint, such as https://shop.documents.azure.com",
-	)
-	if u, err := url.Parse(d.cosmos.Endpoint); err == nil && u.Host != "" {
-		l.add(d.cosmos.Key != "" && !cosmosstore.Loopback(u.Hostname()) && !d.allowKeys, "COSMOS_KEY",
+	l.add(c.Endpoint == "", "COSMOS_ENDPOINT",
+		"not set. Set it to the account endpoint, such as https://shop.documents.azure.com")
+	if u, err := url.Parse(c.Endpoint); err == nil && u.Host != "" {
+		l.add(c.Key != "" && !loopback.Is(u.Hostname()) && !with.AllowKeys, "COSMOS_KEY",
 			"account keys are only for local emulators. Use a managed identity, or set "+
 				"WORKER_ALLOW_KEYS=true")
-		l.add(d.cosmos.Key == "" && u.Scheme == "http", "COSMOS_KEY",
+		l.add(c.Key == "" && u.Scheme == "http", "COSMOS_KEY",
 			"not set, and tokens cannot be sent over plain http. Set it to the emulator's key")
 	}
 
-	l.add(d.cosmos.InboxRecordTTL > 0 && !d.inboxRecords(), "WORKER_INBOX_RECORD_TTL",
+	l.add(c.InboxRecordTTL > 0 && !c.InboxRecords, "WORKER_INBOX_RECORD_TTL",
 		"applies only to separate inbox records. Set WORKER_INBOX_RECORD=true")
-	return addNew(l, errorsByVariable(d.cosmosOptions().Validate()))
+	for _, e := range append(l, errorsByVariable(c.Validate())...) {
+		problems = append(problems, Problem{e.env, e.text})
+	}
+	return problems
 }
 
 // cosmosVariables maps the options of the store to the variables that set them.
@@ -179,16 +180,13 @@ func asCosmosError(err error) (settingError, bool) {
 	return settingError{cosmosVariables[e.Option], e.Problem}, true
 }
 
-// sameContainer compares accounts by host, because the default port is optional.
-func sameContainer(a, b cosmosstore.Options) bool {
-	host := func(endpoint string) string {
-		u, err := url.Parse(endpoint)
-		if err != nil {
-			return endpoint
-		}
-		return strings.ToLower(u.Hostname()) + ":" + cmp.Or(u.Port(), "443")
+// accountHost identifies an account, whose default port is optional.
+func accountHost(endpoint string) string {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return endpoint
 	}
-	return host(a.Endpoint) == host(b.Endpoint) && a.Database == b.Database && a.Container == b.Container
+	return strings.ToLower(u.Hostname()) + ":" + cmp.Or(u.Port(), "443")
 }
 
 // containerIsChanged reports whether any source changes documents in p's container. It could then

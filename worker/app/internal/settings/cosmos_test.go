@@ -19,6 +19,6 @@ func TestMarkers_AreReadOnlyWhereTheyMayExist(t *testing.T) {
 	} {
 		c, err := loadOne(t, withEmulator(strings.Fields(settings)...))
 		require.NoError(t, err)
-		require.Equal(t, want, c.Cosmos.ReadMarkers, settings)
+		require.Equal(t, want, c.Store.(*Cosmos).ReadMarkers, settings)
 	}
 }

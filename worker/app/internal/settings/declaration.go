@@ -24,6 +24,8 @@ type Declaration struct {
 	Defaults           map[string]string
 	Credential         azcore.TokenCredential
 	Sources            []Declaration
+	// Store has no setting set. Nil means [Cosmos].
+	Store Store
 }
 
 // CheckDestination reports why name cannot be a destination, or returns nil.

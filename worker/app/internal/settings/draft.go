@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/internal/tokenerror"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -26,12 +26,50 @@ type draft struct {
 
 	worker     worker.Config
 	broker     Broker
-	cosmos     cosmosstore.Options
+	store      Store
 	allowKeys  bool
 	credential azcore.TokenCredential
 	review     Review
 	listen     Listen
 	log        Log
+
+	messageTTL, reviewWindow time.Duration
+}
+
+func newDraft(p Declaration) *draft {
+	return &draft{
+		program:  p,
+		explicit: map[string]string{},
+		worker:   worker.Config{Claim: p.Claim},
+		store:    p.store(),
+		review:   Review{DuplicateWindow: UnknownWindow},
+	}
+}
+
+// completeStore returns a completed copy of the store's settings.
+func (d *draft) completeStore() (Store, Place, Context) {
+	with := Context{
+		Program:           d.program,
+		Worker:            d.worker,
+		MessageTTL:        d.messageTTL,
+		ReviewWindow:      d.reviewWindow,
+		AllowKeys:         d.allowKeys,
+		Credential:        d.credential,
+		NeedsInboxRecords: d.needsInboxRecords,
+	}
+	store := d.store.Clone()
+	return store, store.Complete(with), with
+}
+
+// checkStore validates the store's settings.
+func (d *draft) checkStore() errorList {
+	store, _, with := d.completeStore()
+
+	var l errorList
+	for _, p := range store.Check(with) {
+		l = addNew(l, errorList{{p.Variable, p.Text}})
+	}
+	return l
 }
 
 // applySubscription derives the entity path and the default consumer name from the subscription.
@@ -40,6 +78,9 @@ func (d *draft) applySubscription() {
 		d.broker.Queue = d.broker.Topic + "/Subscriptions/" + d.broker.Subscription
 	}
 	d.worker.Admission.Consumer = cmp.Or(d.worker.Admission.Consumer, d.broker.Subscription)
+	if d.store.Table().NamesConsumer {
+		d.worker.Admission.Consumer = cmp.Or(d.worker.Admission.Consumer, d.program.Name)
+	}
 }
 
 // values completes the draft.
@@ -50,11 +91,13 @@ func (d *draft) values() Values {
 	w.ServerAddress = d.broker.Host()
 	w.Manifest = d.manifestConfig()
 
+	store, place, _ := d.completeStore()
 	return Values{
 		Source:     d.source,
 		Worker:     w,
 		Broker:     d.broker,
-		Cosmos:     d.cosmosOptions(),
+		Store:      store,
+		Place:      place,
 		Credential: d.credential,
 		Review:     d.review,
 		Listen:     d.listen,
@@ -68,7 +111,7 @@ func (d *draft) initCredential() errorList {
 	if d.program.Credential != nil {
 		d.credential = tokenerror.Credential{TokenCredential: d.program.Credential}
 	}
-	if d.credential != nil || d.broker.ConnectionString != "" && !d.cosmosNeedsCredential() {
+	if d.credential != nil || d.broker.Namespace == "" && !d.store.NeedsCredential() {
 		return nil
 	}
 

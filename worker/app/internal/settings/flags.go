@@ -2,15 +2,30 @@ package settings
 
 import "github.com/spf13/pflag"
 
-// Bind adds a flag for every setting in the scope that has one.
-func Bind(flags *pflag.FlagSet, scope Scope) {
-	for _, s := range scope.table(new(draft)) {
-		if s.Flag != "" {
-			f := flags.VarPF(&settingValue{s.Default, s.value.Type()}, s.Flag, "", s.Help+" ["+s.Variable+"]")
-			if s.value.Type() == "bool" {
-				f.NoOptDefVal = "true"
-			}
+// Bind adds a flag for every setting of the program in the scope that has one. The flags of settings
+// that do not apply to its store are hidden, so that [Load] can reject them with a fix.
+func (p Declaration) Bind(flags *pflag.FlagSet, scope Scope) {
+	own := p.settingsIn(scope)
+	for _, s := range own {
+		s.bind(flags)
+	}
+
+	for _, s := range scope.table(newDraft(Declaration{})) {
+		if s.Flag != "" && indexOf(own, s.Variable) < 0 {
+			s.bind(flags)
+			flags.Lookup(s.Flag).Hidden = true
 		}
+	}
+}
+
+func (s Setting) bind(flags *pflag.FlagSet) {
+	if s.Flag == "" {
+		return
+	}
+
+	f := flags.VarPF(&settingValue{s.Default, s.Value.Type()}, s.Flag, "", s.Help+" ["+s.Variable+"]")
+	if s.Value.Type() == "bool" {
+		f.NoOptDefVal = "true"
 	}
 }
 

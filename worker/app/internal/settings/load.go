@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
-
-	"github.com/orderworker/orderworker/worker"
 )
 
 // Input is what settings are read from.
@@ -15,9 +13,11 @@ type Input struct {
 	Program Declaration
 	// Source selects one of the program's sources by name. Empty selects all.
 	Source string
+	// Store, if set, selects only the sources whose [StoreTable] has this name.
+	Store string
 	// Environ has the format of [os.Environ].
 	Environ []string
-	// Flags holds the parsed flags of [Bind]. Other flags are ignored.
+	// Flags holds the parsed flags of [Declaration.Bind]. Other flags are ignored.
 	Flags *pflag.FlagSet
 }
 
@@ -35,7 +35,7 @@ func Load(in Input, scope Scope) ([]Values, error) {
 		all = append(all, d.values())
 	}
 
-	if len(errs) == 0 {
+	if len(errs) == 0 && scope == Everything {
 		errs = sourceConflicts(all)
 	}
 	if len(errs) > 0 {
@@ -50,18 +50,15 @@ func (in Input) read(p Declaration, scope Scope) (*draft, errorList) {
 	values := in.variables()
 	errs := in.checkNames(values)
 
-	d := &draft{
-		program:           p,
-		explicit:          map[string]string{},
-		needsInboxRecords: in.containerIsChanged(p, values),
-		worker:            worker.Config{Claim: p.Claim},
-		review:            Review{DuplicateWindow: UnknownWindow},
-	}
+	d := newDraft(p)
+	d.needsInboxRecords = in.containerIsChanged(p, values)
 	if len(in.Program.Sources) > 0 {
 		d.source = p.Name
 	}
 
 	prefix := VariablePrefix(d.source)
+	errs = append(errs, in.checkForeign(p, prefix, values)...)
+
 	own := ownSettings(values, prefix)
 	origins := map[string]string{}
 	for _, s := range scope.table(d) {

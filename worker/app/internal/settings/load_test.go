@@ -21,7 +21,7 @@ import (
 func loadOne(t *testing.T, environ []string, args ...string) (Values, error) {
 	t.Helper()
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
-	Bind(flags, Everything)
+	Declaration{}.Bind(flags, Everything)
 	require.NoError(t, flags.Parse(args))
 
 	all, err := Load(Input{Program: declare("orderworker"), Environ: environ, Flags: flags}, Everything)
@@ -285,6 +285,6 @@ func TestSettings_AcceptCommonSpellings(t *testing.T) {
 	require.Equal(t, slog.LevelWarn, c.Log.Level)
 	require.Equal(t, Off, c.Listen.Health)
 	require.True(t, c.Worker.LookFirst)
-	require.Equal(t, flagvalue.MaxDuration, c.Cosmos.Lifetime.TimeToLive)
+	require.Equal(t, flagvalue.MaxDuration, c.Store.(*Cosmos).Lifetime.TimeToLive)
 	require.Equal(t, emulatorString, c.Broker.ConnectionString)
 }

@@ -13,21 +13,22 @@ import (
 
 // inheritable returns the settings that the manifest passes on to operator commands: those that
 // affect a verdict or a commit without being part of the source's identity.
-func inheritable() []Setting {
-	return withPrefix(List(),
+func (d *draft) inheritable() []Setting {
+	marked := slices.DeleteFunc(d.table(), func(s Setting) bool { return !s.Inherited })
+	return append(marked, withPrefix(d.table(),
 		"SERVICEBUS_SESSIONS", "WORKER_SESSION_ON_FAILURE", "WORKER_LOCK_DURATION", "WORKER_MAX_DELIVERY_COUNT",
 		"WORKER_HASH_", "WORKER_BODY_", "WORKER_LEGACY_BODIES", "WORKER_UNWRAP_STRINGS", "WORKER_CLOUDEVENT_DATA",
 		"WORKER_CONTENT", "WORKER_EMPTY_BODIES", "WORKER_ENVELOPE", "WORKER_INBOX_RECORD", "WORKER_READ_MARKERS",
 		"WORKER_DESTINATIONS", "WORKER_OUTGOING_IDS", "WORKER_MESSAGE_", "WORKER_REVIEW_WINDOW",
 		"WORKER_DUPLICATE_DETECTION_WINDOW", "WORKER_STORE_TIMEOUT", "WORKER_ARCHIVE_RETENTION",
-		"WORKER_RETRY_DEFER")
+		"WORKER_RETRY_DEFER")...)
 }
 
 // manifestConfig returns what the worker records: the inheritable settings that differ from their
 // defaults.
 func (d *draft) manifestConfig() worker.ManifestConfig {
 	recorded := map[string]string{}
-	for _, s := range inheritable() {
+	for _, s := range d.inheritable() {
 		if value := d.explicit[s.Variable]; value != "" && value != cmp.Or(d.program.Defaults[s.Variable], s.Default) {
 			recorded[s.Variable] = value
 		}
@@ -45,9 +46,10 @@ func (d *draft) manifestConfig() worker.ManifestConfig {
 // were not given. A given setting that contradicts it is a [worker.ErrManifestMismatch].
 func (v Values) Inherit(current manifest.Generation) (Values, error) {
 	d := v.from
+	d.store = d.store.Clone()
 
 	recorded := map[string]string{}
-	for _, s := range inheritable() {
+	for _, s := range d.inheritable() {
 		recorded[s.Variable] = current.Settings[s.Variable]
 	}
 

@@ -10,8 +10,9 @@ import (
 // variableNames lists every setting, with and without each source's prefix.
 func (in Input) variableNames() []string {
 	var names []string
+	table := in.Program.Settings()
 	for _, p := range append([]Declaration{{}}, in.Program.Sources...) {
-		for _, s := range List() {
+		for _, s := range table {
 			names = append(names, VariablePrefix(p.Name)+s.Variable)
 		}
 	}
@@ -22,9 +23,14 @@ func (in Input) variableNames() []string {
 // source's prefix.
 func (in Input) checkNames(values map[string]string) errorList {
 	known, process := in.variableNames(), new(draft).processSettings()
+	foreign := in.Program.foreign()
 
 	var l errorList
 	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if indexOf(foreign, in.unprefixed(name)) >= 0 {
+			continue // see checkForeign
+		}
+
 		intended := intendedSetting(name, known)
 		l.add(intended != "" && !isKubernetesServiceVar(name, values), name,
 			"there is no such setting; did you mean %s?", intended)
@@ -37,6 +43,17 @@ func (in Input) checkNames(values map[string]string) errorList {
 	}
 
 	return l
+}
+
+// unprefixed returns a variable's name without the prefix of a source.
+func (in Input) unprefixed(name string) string {
+	own := name
+	for _, p := range in.Program.Sources {
+		if rest, ok := strings.CutPrefix(name, VariablePrefix(p.Name)); ok {
+			own = rest
+		}
+	}
+	return own
 }
 
 // renamedVariables keeps the variables of release 2d238b6 working.

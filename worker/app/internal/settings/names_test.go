@@ -77,6 +77,6 @@ func TestRenamedVariables_SetTheCurrentSettings(t *testing.T) {
 	t.Parallel()
 	c, err := loadOne(t, withEmulator("WORKER_MARKERS=true", "WORKER_MARKER_TTL=2160h"))
 	require.NoError(t, err)
-	require.True(t, c.Cosmos.InboxRecords)
-	require.Equal(t, 2160*time.Hour, c.Cosmos.InboxRecordTTL)
+	require.True(t, c.Store.(*Cosmos).InboxRecords)
+	require.Equal(t, 2160*time.Hour, c.Store.(*Cosmos).InboxRecordTTL)
 }

@@ -14,8 +14,10 @@ const (
 	Sending
 	// Receiving is the broker and its queue or subscription.
 	Receiving
-	// Store is the store alone.
-	Store
+	// Storing is the store alone.
+	Storing
+	// Connecting is the connection to the store. No other settings are read.
+	Connecting
 	// Lookup is the store and the subscription, which names the consumer. The broker is optional.
 	Lookup
 	// Local is for commands that use neither the broker nor the store.
@@ -24,8 +26,11 @@ const (
 
 // table returns the settings to read, bound to d.
 func (s Scope) table(d *draft) []Setting {
-	if s == Sending {
-		return d.brokerSettings()
+	switch store := d.store.Table(); s {
+	case Sending:
+		return store.adapt(d.brokerSettings())
+	case Connecting:
+		return store.adapt(append(withPrefix(d.brokerSettings(), "WORKER_ALLOW_KEYS"), store.Connection...))
 	}
 	return d.table()
 }
@@ -34,15 +39,15 @@ func (s Scope) table(d *draft) []Setting {
 func (s Scope) check(d *draft) errorList {
 	switch s {
 	case Everything:
-		return slices.Concat(d.checkBroker(), d.checkSubscription(), d.checkCosmos(), d.checkWorker())
+		return slices.Concat(d.checkBroker(), d.checkSubscription(), d.checkStore(), d.checkWorker())
 	case Sending:
 		return d.checkBroker()
 	case Receiving:
 		return slices.Concat(d.checkBroker(), d.checkSubscription())
-	case Store:
-		return d.checkCosmos()
+	case Storing, Connecting:
+		return d.checkStore()
 	case Lookup:
-		return slices.Concat(d.checkSubscription(), d.checkCosmos())
+		return slices.Concat(d.checkSubscription(), d.checkStore())
 	}
 
 	return nil

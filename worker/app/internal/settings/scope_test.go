@@ -16,14 +16,14 @@ func TestScope_ChecksOnlyItsSettings(t *testing.T) {
 	}{
 		{"SERVICEBUS_CONNECTION_STRING=", []Scope{Everything, Sending, Receiving}},
 		{"SERVICEBUS_TOPIC=events", []Scope{Everything, Receiving, Lookup}},
-		{"COSMOS_ENDPOINT=", []Scope{Everything, Store, Lookup}},
+		{"COSMOS_ENDPOINT=", []Scope{Everything, Storing, Lookup}},
 		{"WORKER_RETRY_BASE=20s", []Scope{Everything}},
-		{"WORKER_RETRY_BASE=soon", []Scope{Everything, Receiving, Store, Lookup, Local}},
+		{"WORKER_RETRY_BASE=soon", []Scope{Everything, Receiving, Storing, Lookup, Local}},
 	} {
 		in := Input{Program: declare("shop"), Environ: withEmulator(tt.setting), Flags: &pflag.FlagSet{}}
 
 		var rejectedBy []Scope
-		for _, scope := range []Scope{Everything, Sending, Receiving, Store, Lookup, Local} {
+		for _, scope := range []Scope{Everything, Sending, Receiving, Storing, Lookup, Local} {
 			if _, err := Load(in, scope); err != nil {
 				rejectedBy = append(rejectedBy, scope)
 			}

@@ -1,11 +1,11 @@
 // Package settings turns variables and flags into validated values. It does no network I/O.
 //
-// [Bind] adds the settings to a command as flags, and [Load] returns the [Values] of each source. A
+// [Declaration.Bind] adds the settings to a command as flags, and [Load] returns the [Values] of each source. A
 // flag overrides a source's own variable, which overrides the shared variable, the program's
 // default and the built-in default, in that order. An operator command then fills the settings that
 // were not given from the consumer manifest, with [Values.Inherit].
 //
-// To add a setting, add a row to table.go, or to cosmos.go if it sets an option of that store.
+// To add a setting, add a row to table.go, or to the table of a [Store] if it sets one of its options.
 package settings
 
 import (
@@ -14,7 +14,6 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -25,8 +24,9 @@ type Values struct {
 	// Worker lacks only telemetry, an observer and the outbox's sender.
 	Worker worker.Config
 	Broker Broker
-	// Cosmos lacks only telemetry and the application ID.
-	Cosmos cosmosstore.Options
+	// Store is completed, and has the type of the source's [Declaration.Store].
+	Store Store
+	Place Place
 	// Credential is shared by all clients, so tokens are cached once. It may be nil with keys.
 	Credential azcore.TokenCredential
 	Review     Review
@@ -38,6 +38,9 @@ type Values struct {
 	// from is the origin of the other fields. Changing them does not affect it.
 	from draft
 }
+
+// Program returns the source's declaration.
+func (v Values) Program() Declaration { return v.from.program }
 
 // Given returns the value of a setting that a flag, a variable or the program's Key or Partition
 // has set. Defaults do not count.

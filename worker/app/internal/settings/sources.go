@@ -18,8 +18,9 @@ func (in Input) selected() []Declaration {
 	if len(in.Program.Sources) == 0 {
 		return []Declaration{in.Program}
 	}
-	return slices.DeleteFunc(slices.Clone(in.Program.Sources),
-		func(p Declaration) bool { return in.Source != "" && p.Name != in.Source })
+	return slices.DeleteFunc(slices.Clone(in.Program.Sources), func(p Declaration) bool {
+		return in.Source != "" && p.Name != in.Source || in.Store != "" && p.store().Table().Name != in.Store
+	})
 }
 
 // ownSettings returns one source's variables and removes the shared ones that they exclude. For
@@ -54,7 +55,7 @@ func sourceConflicts(all []Values) errorList {
 			prefix := VariablePrefix(v.Source)
 			sameConsumer := v.Worker.Admission.Consumer == other.Worker.Admission.Consumer
 			sameNamespace := strings.EqualFold(v.Broker.Host(), other.Broker.Host())
-			sameStore := sameContainer(v.Cosmos, other.Cosmos)
+			sameStore := v.Place.ID == other.Place.ID
 			sameDestination := shareName(v.Worker.Outbox.Destinations, other.Worker.Outbox.Destinations)
 
 			l.add(sameNamespace && strings.EqualFold(v.Broker.Queue, other.Broker.Queue), prefix+"SERVICEBUS_QUEUE",
@@ -62,9 +63,9 @@ func sourceConflicts(all []Values) errorList {
 					"with this variable, or a subscription with %sSERVICEBUS_TOPIC and %[5]sSERVICEBUS_SUBSCRIPTION",
 				other.Source, v.Source, v.Broker.Queue, v.Source, prefix)
 			l.add(sameStore && sameConsumer, prefix+"WORKER_CONSUMER",
-				"%s and %s share a container and the consumer name %q, so their keys would collide. Set a "+
+				"%s and %s share a %s and the consumer name %q, so their keys would collide. Set a "+
 					"distinct name, such as %[2]s, for the source that has stored nothing yet",
-				other.Source, v.Source, v.Worker.Admission.Consumer)
+				other.Source, v.Source, v.Place.Noun, v.Worker.Admission.Consumer)
 			l.add(!sameStore && sameNamespace && sameDestination && sameConsumer,
 				prefix+"WORKER_CONSUMER",
 				"%s and %s share a destination and the consumer name %q, so their outgoing message IDs could "+
@@ -72,10 +73,10 @@ func sourceConflicts(all []Values) errorList {
 				other.Source, v.Source, v.Worker.Admission.Consumer)
 
 			l.add(sameStore && !sameNamespace && sameDestination,
-				prefix+"COSMOS_CONTAINER",
-				"%s and %s share a container and a destination name in two namespaces, so each would relay the "+
-					"other's messages to the wrong namespace. Give %[2]s a separate container",
-				other.Source, v.Source)
+				prefix+v.Place.Variable,
+				"%s and %s share a %s and a destination name in two namespaces, so each would relay the "+
+					"other's messages to the wrong namespace. Give %[2]s a separate %[3]s",
+				other.Source, v.Source, v.Place.Noun)
 		}
 	}
 

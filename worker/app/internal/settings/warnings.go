@@ -10,7 +10,7 @@ import (
 // Warnings describes the settings that are legal but probably do not have the intended effect. Each
 // warning starts with the variable or flag. There are none for a command that takes no settings.
 func Warnings(in Input) []string {
-	if !slices.ContainsFunc(List(), func(s Setting) bool { return in.Flags.Lookup(s.Flag) != nil }) {
+	if !slices.ContainsFunc(in.Program.Settings(), func(s Setting) bool { return in.Flags.Lookup(s.Flag) != nil }) {
 		return nil
 	}
 
@@ -22,8 +22,14 @@ func Warnings(in Input) []string {
 	}
 
 	values, known := in.variables(), in.variableNames()
+	foreign := in.Program.foreign()
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		warn(name, in.variableWarning(name, values, known))
+		switch {
+		case indexOf(foreign, in.unprefixed(name)) < 0:
+			warn(name, in.variableWarning(name, values, known))
+		case indexOf(foreign, name) >= 0 && values[name] != "" && !strings.HasPrefix(name, "WORKER_"):
+			warn(name, "is ignored: it "+in.Program.notApplicable(name)) // the others are errors
+		}
 	}
 
 	for _, name := range []string{"hash-ignore", "hash-only"} {
@@ -38,13 +44,7 @@ func Warnings(in Input) []string {
 // variableWarning returns the warning for one variable, or "". It never quotes the value of an
 // unknown variable, which may be a secret.
 func (in Input) variableWarning(name string, values map[string]string, known []string) string {
-	own := name
-	for _, p := range in.Program.Sources {
-		if rest, ok := strings.CutPrefix(name, VariablePrefix(p.Name)); ok {
-			own = rest
-		}
-	}
-
+	own := in.unprefixed(name)
 	current, renamed := renamedVariables[name]
 	switch {
 	case values[name] == "":
@@ -55,7 +55,7 @@ func (in Input) variableWarning(name string, values map[string]string, known []s
 		return "is deprecated; use " + current
 	case own == "WORKER_HASH_IGNORE", own == "WORKER_HASH_ONLY":
 		return pointerWarning(values[name])
-	case own == "COSMOS_CONNECTION_STRING":
+	case own == "COSMOS_CONNECTION_STRING" && slices.Contains(known, "COSMOS_ENDPOINT"):
 		return "is ignored. " + fixCosmosConnectionString
 	case !strings.HasPrefix(own, "WORKER_"), slices.Contains(known, name), isKubernetesServiceVar(name, values):
 		return ""

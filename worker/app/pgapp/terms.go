@@ -1,0 +1,28 @@
+package pgapp
+
+import "github.com/orderworker/orderworker/internal/terms"
+
+func (postgres) Terms() terms.Terms {
+	return terms.Terms{
+		"container":               "schema",
+		"container, its indexes":  "server, the schema",
+		"host/database/container": "host/database/schema",
+
+		"COSMOS_ENDPOINT, COSMOS_DATABASE or COSMOS_CONTAINER": "POSTGRES_URL or POSTGRES_SCHEMA",
+
+		"document":         "record",
+		"documents":        "rows",
+		"document id":      "record id",
+		"document ID":      "record ID",
+		"Document ID":      "Record ID",
+		"DOCUMENT ID":      "RECORD ID",
+		"stored document":  "stored body",
+		"Stored document":  "Stored body",
+		"stored documents": "inbox record",
+
+		"read, create and query items": "use the store's tables",
+
+		"If WORKER_PARTITION is not the key, also\npass --partition-value.": "The message's body is shown only if\n" +
+			"the worker had POSTGRES_KEEP_BODIES=true.",
+	}
+}

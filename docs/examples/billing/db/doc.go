@@ -1,0 +1,2 @@
+// Package db holds the queries of the billing example. sqlc generates its other files.
+package db

@@ -67,10 +67,13 @@ func at(t *testing.T, value any, path ...any) any {
 	return value
 }
 
-// mainSnapshots are those of main.bicep, and workerSnapshots those of worker.bicep.
+// mainSnapshots are those of main.bicep, workerSnapshots those of worker.bicep, and
+// postgresSnapshots those of postgres.bicep and postgres-app.bicep.
 var (
 	mainSnapshots   = []string{"standard", "production", "telemetry", "sessions", "topic"}
 	workerSnapshots = []string{"worker", "worker-production", "worker-subscription", "review"}
+
+	postgresSnapshots = []string{"postgres", "postgres-production", "postgres-app"}
 )
 
 func read(t *testing.T, path string) string {
@@ -113,7 +116,8 @@ func TestTemplates_UseNoKeys(t *testing.T) {
 		`(?i)listKeys|listConnectionStrings|AccountKey|SharedAccessKey|` +
 			`primarySharedKey|connectionString\s+string|password`)
 	for _, path := range templates(t) {
-		require.Empty(t, key.FindAllString(read(t, path), -1), path)
+		content := strings.ReplaceAll(read(t, path), "passwordAuth: 'Disabled'", "")
+		require.Empty(t, key.FindAllString(content, -1), path)
 	}
 }
 
@@ -265,7 +269,7 @@ func TestPrivateNetworking_DisablesPublicAccess(t *testing.T) {
 }
 
 func TestAPIVersions_AvoidPreviews(t *testing.T) {
-	for _, snapshot := range slices.Concat(mainSnapshots, workerSnapshots, []string{"existing"}) {
+	for _, snapshot := range slices.Concat(mainSnapshots, workerSnapshots, postgresSnapshots, []string{"existing"}) {
 		for _, r := range resources(t, snapshot, "") {
 			if !strings.HasSuffix(r.APIVersion, "-preview") {
 				continue
@@ -289,7 +293,7 @@ func TestSnapshots_CompleteAndPinned(t *testing.T) {
 
 		names = append(names, strings.TrimSuffix(filepath.Base(path), ".bicepparam"))
 	}
-	require.ElementsMatch(t, slices.Concat(mainSnapshots, workerSnapshots, []string{"existing"}), names)
+	require.ElementsMatch(t, slices.Concat(mainSnapshots, workerSnapshots, postgresSnapshots, []string{"existing"}), names)
 }
 
 // A budget's start date cannot change, so a computed one would fail in the next month.

@@ -12,6 +12,9 @@ type resourceNames = {
   @description('Cosmos DB account; part of a public host name.')
   cosmos: string
 
+  @description('PostgreSQL server; part of a public host name.')
+  postgres: string
+
   @description('Container registry; part of a public host name.')
   registry: string
 
@@ -68,6 +71,7 @@ func namesFor(subscriptionId string, programName string, environmentName string,
   resourceGroup: 'rg-${checked('program', programName)}-${checked('environment', environmentName)}'
   serviceBus: 'sb-${toLower(programName)}-${digest(subscriptionId, environmentName, location)}'
   cosmos: 'cosmos-${toLower(programName)}-${digest(subscriptionId, environmentName, location)}'
+  postgres: 'psql-${toLower(programName)}-${digest(subscriptionId, environmentName, location)}'
   registry: 'cr${replace(toLower(programName), '-', '')}${digest(subscriptionId, environmentName, location)}'
   managedEnvironment: 'cae-${programName}-${checked('environment', environmentName)}'
   app: 'ca-${toLower(checked('program', programName))}'
@@ -85,4 +89,12 @@ var clouds = {
   AzureCloud: { serviceBus: 'servicebus.windows.net', cosmos: 'documents.azure.com' }
   AzureChinaCloud: { serviceBus: 'servicebus.chinacloudapi.cn', cosmos: 'documents.azure.cn' }
   AzureUSGovernment: { serviceBus: 'servicebus.usgovcloudapi.net', cosmos: 'documents.azure.us' }
+}
+
+@description('DNS suffixes of flexible servers, by cloud name.')
+@export()
+var postgresSuffixes = {
+  AzureCloud: 'postgres.database.azure.com'
+  AzureChinaCloud: 'postgres.database.chinacloudapi.cn'
+  AzureUSGovernment: 'postgres.database.usgovcloudapi.net'
 }

@@ -32,9 +32,15 @@ func isReviewApp(r resource) bool {
 // environment returns a container's variables in a snapshot. A secret appears as its name.
 func environment(t *testing.T, snapshot string) map[string]string {
 	t.Helper()
+	return variablesOf(t, app(t, snapshot))
+}
+
+// variablesOf returns the variables of the container of an app or a job.
+func variablesOf(t *testing.T, r resource) map[string]string {
+	t.Helper()
 	variables := map[string]string{}
-	list, ok := at(t, app(t, snapshot).Properties, "template", "containers", 0, "env").([]any)
-	require.True(t, ok, "the variables of %s are not known before a deployment", snapshot)
+	list, ok := at(t, r.Properties, "template", "containers", 0, "env").([]any)
+	require.True(t, ok, "the variables of %s are not known before a deployment", r.Name)
 
 	for _, each := range list {
 		variable := each.(map[string]any)

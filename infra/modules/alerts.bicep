@@ -1,4 +1,4 @@
-metadata description = 'Alerts on Service Bus metrics, Cosmos DB metrics and the worker logs.'
+metadata description = 'Alerts on Service Bus metrics, the metrics of the store and the worker logs.'
 
 import { queryFor } from 'queries.bicep'
 
@@ -20,8 +20,11 @@ param serviceBusId string
 @description('Queue or topic name. Azure has no per-subscription metrics.')
 param entityName string = queueName
 
-@description('Resource ID of the Cosmos DB account.')
-param cosmosId string
+@description('Resource ID of the Cosmos DB account. Not used with postgres.')
+param cosmosId string = ''
+
+@description('Resource ID and connection limit of the PostgreSQL server, if that is the store.')
+param postgres { id: string, maxConnections: int }?
 
 @description('Container apps whose logs are queried.')
 param appNames string[] = [appName]
@@ -70,7 +73,10 @@ type metricRule = {
 @description('One comparison of a metric.')
 type metricCriterion = {
   @description('Metric namespace.')
-  namespace: 'Microsoft.ServiceBus/namespaces' | 'Microsoft.DocumentDB/databaseAccounts'
+  namespace:
+    | 'Microsoft.ServiceBus/namespaces'
+    | 'Microsoft.DocumentDB/databaseAccounts'
+    | 'Microsoft.DBforPostgreSQL/flexibleServers'
 
   @description('Name of the metric.')
   metric: string
@@ -85,7 +91,7 @@ type metricCriterion = {
   threshold: int
 
   @description('Dimension filter.')
-  dimension: { name: string, value: string }
+  dimension: { name: string, value: string }?
 }
 
 @description('An alert on log lines: it fires when the query finds more rows than the threshold.')
@@ -120,7 +126,7 @@ var onQueue = {
   value: entityName
 }
 
-var metricRules metricRule[] = [
+var queueRules metricRule[] = [
   {
     name: '${programName}-dead-letters'
     description: 'The dead-letter queue is not empty. Run deadletter list.'
@@ -223,6 +229,9 @@ var metricRules metricRule[] = [
       }
     ]
   }
+]
+
+var cosmosRules metricRule[] = [
   {
     name: '${programName}-store-throttled'
     description: 'Cosmos DB is throttling requests (429): the load exceeds the available throughput.'
@@ -244,6 +253,44 @@ var metricRules metricRule[] = [
     ]
   }
 ]
+
+var postgresRules metricRule[] = [
+  {
+    // The server becomes read-only at 95%, or below 5 GiB. On the smallest disk that is 84%.
+    name: '${programName}-store-filling'
+    description: 'The storage of the PostgreSQL server is 80% full. A nearly full server becomes read-only.'
+    severity: 1
+    scope: postgres.?id ?? ''
+    window: 'PT15M'
+    criteria: [
+      {
+        namespace: 'Microsoft.DBforPostgreSQL/flexibleServers'
+        metric: 'storage_percent'
+        aggregation: 'Average'
+        operator: 'GreaterThan'
+        threshold: 80
+      }
+    ]
+  }
+  {
+    name: '${programName}-store-connections'
+    description: 'The PostgreSQL server has used 90% of its connections. At the limit it refuses new ones.'
+    severity: 2
+    scope: postgres.?id ?? ''
+    window: 'PT15M'
+    criteria: [
+      {
+        namespace: 'Microsoft.DBforPostgreSQL/flexibleServers'
+        metric: 'active_connections'
+        aggregation: 'Maximum'
+        operator: 'GreaterThan'
+        threshold: (postgres.?maxConnections ?? 0) * 9 / 10
+      }
+    ]
+  }
+]
+
+var metricRules = concat(queueRules, postgres == null ? cosmosRules : postgresRules)
 
 var logRules logRule[] = [
   {
@@ -335,13 +382,9 @@ resource metricAlerts 'Microsoft.Insights/metricAlerts@2026-01-01' = [
           timeAggregation: criterion.aggregation
           operator: criterion.operator
           threshold: criterion.threshold
-          dimensions: [
-            {
-              name: criterion.dimension.name
-              operator: 'Include'
-              values: [criterion.dimension.value]
-            }
-          ]
+          dimensions: criterion.?dimension == null
+            ? []
+            : [{ name: criterion.dimension!.name, operator: 'Include', values: [criterion.dimension!.value] }]
         })
       }
       actions: [

@@ -1,6 +1,6 @@
 metadata description = 'Virtual network and private DNS zones.'
 
-import { clouds } from '../names.bicep'
+import { clouds, postgresSuffixes } from '../names.bicep'
 
 @description('Azure region.')
 param location string
@@ -13,6 +13,9 @@ param networkName string
 
 @description('Address range of the network, a /24 or larger. The environment takes the first 128 addresses, private endpoints the next 128.')
 param addressPrefix string
+
+@description('Store that gets a DNS zone.')
+param store 'cosmos' | 'postgres' = 'cosmos'
 
 resource network 'Microsoft.Network/virtualNetworks@2025-09-01' = {
   name: networkName
@@ -57,7 +60,7 @@ resource network 'Microsoft.Network/virtualNetworks@2025-09-01' = {
 
 var zoneNames = [
   'privatelink.${clouds[environment().name].serviceBus}'
-  'privatelink.${clouds[environment().name].cosmos}'
+  'privatelink.${store == 'postgres' ? postgresSuffixes[environment().name] : clouds[environment().name].cosmos}'
   'privatelink${environment().suffixes.acrLoginServer}'
 ]
 
@@ -93,7 +96,10 @@ output endpointSubnetId string = network::endpointSubnet.id
 @description('Resource ID of the Service Bus DNS zone.')
 output serviceBusZoneId string = zones[0].id
 
-@description('Resource ID of the Cosmos DB DNS zone.')
+@description('Resource ID of the DNS zone of the store.')
+output storeZoneId string = zones[1].id
+
+@description('The same as storeZoneId.')
 output cosmosZoneId string = zones[1].id
 
 @description('Resource ID of the registry DNS zone.')

@@ -20,6 +20,9 @@ param publicNetworkAccess string
 @description('Object ID of the platform identity, which pulls the image and runs the scaler.')
 param platformPrincipalId string
 
+@description('Whether to assign the role of the platform identity. False if the template of the app does.')
+param appRoles bool = true
+
 var acrPullRoleId = '7f951dda-4ed3-4680-a7ca-43fe172d538d'
 
 resource registry 'Microsoft.ContainerRegistry/registries@2025-11-01' = {
@@ -38,7 +41,7 @@ resource registry 'Microsoft.ContainerRegistry/registries@2025-11-01' = {
   }
 }
 
-resource platformPulls 'Microsoft.Authorization/roleAssignments@2022-04-01' = {
+resource platformPulls 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (appRoles) {
   name: guid(registry.id, platformPrincipalId, acrPullRoleId)
   scope: registry
   properties: {

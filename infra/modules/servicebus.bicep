@@ -37,6 +37,9 @@ param workerPrincipalId string
 @description('Object ID of the platform identity, which pulls the image and runs the scaler.')
 param platformPrincipalId string
 
+@description('Whether to assign the roles of those two identities on the source. False if the template of the app does.')
+param appRoles bool = true
+
 @description('Scope of the scaler role: the queue or subscription, or the namespace if the scaler reports authorization errors.')
 @allowed(['queue', 'namespace'])
 param scalerRoleScope string
@@ -103,7 +106,7 @@ resource queue 'Microsoft.ServiceBus/namespaces/queues@2026-01-01' = if (byQueue
   }
 }
 
-resource workerReceives 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (byQueue) {
+resource workerReceives 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (appRoles && byQueue) {
   name: guid(queue.id, workerPrincipalId, roleIds.receiver)
   scope: queue
   properties: {
@@ -152,7 +155,7 @@ resource workerSendsToTopics 'Microsoft.Authorization/roleAssignments@2022-04-01
   }
 ]
 
-resource platformReadsQueue 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (byQueue && scalerRoleScope == 'queue') {
+resource platformReadsQueue 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (appRoles && byQueue && scalerRoleScope == 'queue') {
   name: guid(queue.id, platformPrincipalId, roleIds.owner)
   scope: queue
   properties: {
@@ -162,7 +165,7 @@ resource platformReadsQueue 'Microsoft.Authorization/roleAssignments@2022-04-01'
   }
 }
 
-resource platformReadsNamespace 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (scalerRoleScope == 'namespace') {
+resource platformReadsNamespace 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (appRoles && scalerRoleScope == 'namespace') {
   name: guid(namespace.id, platformPrincipalId, roleIds.owner)
   scope: namespace
   properties: {
@@ -226,18 +229,20 @@ resource operatorSendsToTopics 'Microsoft.Authorization/roleAssignments@2022-04-
   }
 ]
 
+var appGrants = concat(
+  [{ principalId: workerPrincipalId, principalType: 'ServicePrincipal', roleId: roleIds.receiver }],
+  scalerRoleScope == 'queue'
+    ? [{ principalId: platformPrincipalId, principalType: 'ServicePrincipal', roleId: roleIds.owner }]
+    : []
+)
+
 module topic 'topic.bicep' = if (!byQueue) {
   params: {
     namespaceName: namespace.name
     topicName: topicName
     subscriptionNames: subscriptionNames
     sessions: sessions
-    subscriptionGrants: concat(
-      [{ principalId: workerPrincipalId, principalType: 'ServicePrincipal', roleId: roleIds.receiver }],
-      scalerRoleScope == 'queue'
-        ? [{ principalId: platformPrincipalId, principalType: 'ServicePrincipal', roleId: roleIds.owner }]
-        : []
-    )
+    subscriptionGrants: appRoles ? appGrants : []
     topicGrants: concat(
       map(producers, id => { principalId: id, principalType: 'ServicePrincipal', roleId: roleIds.sender }),
       map(operatorRoleIds, id => { principalId: operatorPrincipalId, principalType: operatorPrincipalType, roleId: id })

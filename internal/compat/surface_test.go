@@ -153,7 +153,7 @@ var declarations = []struct{ kind, files, pattern string }{
 	{"store-member", `^cosmosstore/.*\.go$`, `json:"(\w+)`},
 	{"azd", `^infra/\w+\.bicepparam$`, `'(ORDERWORKER_\w+)'`},
 	{"parameter FILE", `^infra/.*\.bicep$`, `(?m)^param (\w+)`},
-	{"template-output FILE", `^infra/\w+\.bicep$`, `(?m)^output (\w+)`},
+	{"template-output FILE", `^infra/[\w-]+\.bicep$`, `(?m)^output (\w+)`},
 }
 
 func (s surface) addSources(t *testing.T, v version) {

@@ -19,9 +19,6 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// tokenScope is the audience of Azure Database for PostgreSQL.
-const tokenScope = "https://ossrdbms-aad.database.windows.net/.default" //nolint:gosec // not a secret
-
 const (
 	connectTimeout = 10 * time.Second
 	pingTimeout    = 2 * time.Second
@@ -69,9 +66,20 @@ func (o Options) poolConfig() (*pgxpool.Config, error) {
 // useToken sets the password of a new connection. Tokens expire, but connections outlive them.
 func (o Options) useToken(ctx context.Context, c *pgx.ConnConfig) error {
 	credential := tokenerror.Credential{TokenCredential: o.Credential}
-	token, err := credential.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{tokenScope}})
+	token, err := credential.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{tokenScope(c.Host)}})
 	c.Password = token.Token
 	return err
+}
+
+// tokenScope returns the audience of Azure Database for PostgreSQL in the cloud of a host.
+func tokenScope(host string) string {
+	domain := "windows.net"
+	for _, sovereign := range []string{"usgovcloudapi.net", "chinacloudapi.cn"} {
+		if strings.HasSuffix(strings.ToLower(host), "."+sovereign) {
+			domain = sovereign
+		}
+	}
+	return "https://ossrdbms-aad.database." + domain + "/.default"
 }
 
 // verifyServers makes c connect to remote hosts only with verified TLS. A token is sent in clear,

@@ -62,12 +62,14 @@ func containerOf(t *testing.T, r resource) container {
 		c.args = append(c.args, grant.ReplaceAllString(arg.(string), "$1="+workerObjectID))
 	}
 
-	m := regexp.MustCompile(`^\[string\(format\('([^']+)', '([\w-]+)', format\('\{0\}\.\{1\}', '(\w+)', ` +
-		`createObject\('AzureCloud', '([\w.]+)'.*, (\d+), '(\w+)'\)\)\]$`).FindStringSubmatch(c.variables["POSTGRES_URL"])
+	expression := regexp.MustCompile(`^\[string\(format\('([^']+)', '([\w-]+)', format\('\{0\}\.\{1\}', '(\w+)', ` +
+		`createObject\('AzureCloud', '([\w.]+)'.*, (\d+), '(\w+)'\)\)\]$`)
+	m := expression.FindStringSubmatch(c.variables["POSTGRES_URL"])
 	require.NotNil(t, m, c.variables["POSTGRES_URL"])
 
 	var err error
-	c.url, err = url.Parse(strings.NewReplacer("{0}", m[2], "{1}", m[3]+"."+m[4], "{2}", m[5], "{3}", m[6]).Replace(m[1]))
+	format := strings.NewReplacer("{0}", m[2], "{1}", m[3]+"."+m[4], "{2}", m[5], "{3}", m[6])
+	c.url, err = url.Parse(format.Replace(m[1]))
 	require.NoError(t, err)
 
 	// These names are remote, but belong to no host.
@@ -151,7 +153,7 @@ func TestPostgresApp_WorksAfterJob(t *testing.T) {
 		"GRANT INSERT ON invoices TO "+pgx.Identifier{worker.url.User.Username()}.Sanitize())
 
 	entities := &servicebus.Config{
-		Queues: []servicebus.Queue{{Name: "orders"}},
+		Queues: []servicebus.Queue{{Name: "orders", DefaultMessageTimeToLive: time.Hour}},
 		Topics: []servicebus.Topic{{Name: "events"}},
 	}
 	env := apptest.Start(t, func(o *testenv.Options) { o.Entities = entities }, worker.local(server)...)

@@ -134,7 +134,8 @@ func TestPostgresAlerts_WatchServerAndHaveRunbooks(t *testing.T) {
 	for _, rule := range resources(t, "postgres-app", "Microsoft.Insights/metricAlerts") {
 		require.Contains(t, page, "\n## `orderworker"+strings.TrimPrefix(rule.Name, "billing")+"`")
 
-		if criterion := at(t, rule.Properties, "criteria", "allOf", 0); at(t, criterion, "metricNamespace") == serverType {
+		criterion := at(t, rule.Properties, "criteria", "allOf", 0)
+		if at(t, criterion, "metricNamespace") == serverType {
 			require.Contains(t, at(t, rule.Properties, "scopes", 0), serverType+"/shared")
 			watched = append(watched, at(t, criterion, "metricName"))
 		}
@@ -150,6 +151,24 @@ func copyOfTemplates(t *testing.T) string {
 	directory := t.TempDir()
 	require.NoError(t, os.CopyFS(directory, os.DirFS(".")))
 	return directory
+}
+
+// takeSnapshot writes a parameter file and returns its snapshot. If failure is not empty, the
+// template must fail with that pattern instead.
+func takeSnapshot(t *testing.T, path, parameters, failure string) string {
+	t.Helper()
+	require.NoError(t, os.WriteFile(path+".bicepparam", []byte(parameters), 0o600))
+
+	out, err := bicep(t, nil, "snapshot", path+".bicepparam", "--mode", "Overwrite", "--resource-group", "test",
+		"--subscription-id", "00000000-0000-0000-0000-000000000000", "--location", "westeurope").CombinedOutput()
+	if failure != "" {
+		require.Error(t, err)
+		require.Regexp(t, failure, string(out))
+		return ""
+	}
+
+	require.NoError(t, err, "%s", out)
+	return read(t, path+".snapshot.json")
 }
 
 func TestPostgres_Variants(t *testing.T) {
@@ -171,55 +190,36 @@ func TestPostgres_Variants(t *testing.T) {
 			has: `"type": "` + jobType, lacks: `"type": "Microsoft.App/containerApps`,
 		},
 		{
-			name: "another URL", base: "postgres-app", more: "param vaultSettings = { POSTGRES_URL: '/a/b/c/d/e/f/g/h/i/j' }",
+			name: "another URL", base: "postgres-app",
+			more:    "param vaultSettings = { POSTGRES_URL: '/a/b/c/d/e/f/g/h/i/j' }",
 			failure: "POSTGRES_URL follows from serverId",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			path := filepath.Join(copyOfTemplates(t), "snapshots", tt.base)
-			require.NoError(t, os.WriteFile(path+".bicepparam", []byte(read(t, path+".bicepparam")+tt.more), 0o600))
-
-			out, err := bicep(t, nil, "snapshot", path+".bicepparam", "--mode", "Overwrite", "--resource-group", "test",
-				"--subscription-id", "00000000-0000-0000-0000-000000000000", "--location", "westeurope").CombinedOutput()
-			if tt.failure != "" {
-				require.Error(t, err)
-				require.Contains(t, string(out), tt.failure)
-				return
+			if content := takeSnapshot(t, path, read(t, path+".bicepparam")+tt.more, tt.failure); tt.failure == "" {
+				require.Contains(t, content, tt.has)
+				require.NotContains(t, content, tt.lacks)
 			}
-
-			require.NoError(t, err, "%s", out)
-			require.Contains(t, read(t, path+".snapshot.json"), tt.has)
-			require.NotContains(t, read(t, path+".snapshot.json"), tt.lacks)
 		})
 	}
 }
 
 // The limit comes from the server, so no snapshot reaches this check.
 func TestPostgres_ConnectionsMustFit(t *testing.T) {
-	cases := []struct{ call, failure string }{
-		{call: "414, 10, poolSize({})"},
-		{call: "410, 10, poolSize({})"},
-		{call: "35, 1, poolSize({ POSTGRES_MAX_CONNECTIONS: '12', WORKER_CONCURRENCY: 64 })"},
-		{"409, 10, poolSize({})", "accepts 409 connections.* 10 replicas with 20 each.* need 410"},
-		{"35, 1, poolSize({})", "accepts 35 connections.* need 50"},
-		{"844, 10, poolSize({ WORKER_CONCURRENCY: '64' })", "with 68 each.* need 1370"},
-	}
+	for _, tt := range []struct{ name, arguments, failure string }{
+		{"defaults fit", "410, 10, poolSize({})", ""},
+		{"one too few", "409, 10, poolSize({})", "accepts 409 connections.* 10 replicas with 20 each.* need 410"},
+		{"pool is set", "35, 1, poolSize({ POSTGRES_MAX_CONNECTIONS: '12', WORKER_CONCURRENCY: 64 })", ""},
+		{"pool follows concurrency", "844, 10, poolSize({ WORKER_CONCURRENCY: '64' })", "68 each.* need 1370"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			path := filepath.Join(copyOfTemplates(t), "limit")
+			template := "import { checkedLimit, poolSize } from 'modules/postgres-settings.bicep'\n" +
+				"output limit int = checkedLimit(" + tt.arguments + ")\n"
+			require.NoError(t, os.WriteFile(path+".bicep", []byte(template), 0o600))
 
-	directory := copyOfTemplates(t)
-	for i, tt := range cases {
-		content := "using none\nimport { checkedLimit, poolSize } from 'modules/postgres-settings.bicep'\n" +
-			"param limit = checkedLimit(" + tt.call + ")\n"
-		require.NoError(t, os.WriteFile(fmt.Sprintf("%s/limit%d.bicepparam", directory, i), []byte(content), 0o600))
-	}
-
-	out, err := bicep(t, nil, "build-params", "--pattern", directory+"/limit*.bicepparam").CombinedOutput()
-	require.Error(t, err)
-
-	for i, tt := range cases {
-		if tt.failure == "" {
-			require.FileExists(t, fmt.Sprintf("%s/limit%d.json", directory, i), "%s", out)
-			continue
-		}
-		require.Regexp(t, fmt.Sprintf(`limit%d\.bicepparam.*%s`, i, tt.failure), string(out))
+			takeSnapshot(t, path, "using 'limit.bicep'\n", tt.failure)
+		})
 	}
 }

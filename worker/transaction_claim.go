@@ -287,17 +287,26 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 		// The type has no handler, so an earlier attempt had nothing to call either.
 	case res.cause == CauseIgnored && inDoubt:
 		return res.inDoubt(fmt.Sprintf("The handler ignored the message (%s) after an attempt in doubt.", res.reason))
-	case res.cause == CauseStateMoved && inDoubt && t.reconciler() == nil &&
-		(t.pipeline.config.Claim.OnExpired == Intervene || t.run.err == nil && t.run.lostImplicitly(res.err)):
-		return res.inDoubt(fmt.Sprintf(
+	case res.cause == CauseStateMoved && inDoubt && t.reconciler() == nil && t.forbidsRerun(res):
+		res = res.inDoubt(fmt.Sprintf(
 			"Nothing was stored: %v. Make external calls through worker.Once, so that the handler can run again.",
 			res.err))
+		if t.raced { // an earlier write of this commit may still land
+			return t.unlessOverridden(ctx, g, res, t.renewClaim)
+		}
 	case !t.stage.prepared() && (res.handlerRetries() || res.cause == CauseUncertain || res.cause == CauseStateMoved):
 		// A copy of the message may be faster than the retry.
 		release := func(ctx context.Context) *result { return t.release(ctx, res, t.ending(res)) }
 		return t.withStore(ctx, g, release).after(res)
 	}
 	return res
+}
+
+// forbidsRerun reports whether a claim in doubt needs an operator after its commit has lost a race.
+// A rollback for an outage is no race: like a lost connection, it is left to the policy.
+func (t *transaction) forbidsRerun(res *result) bool {
+	return t.pipeline.config.Claim.OnExpired == Intervene ||
+		t.run.err == nil && t.run.lostImplicitly(res.err) && !errors.Is(res.err, errTxAbandoned)
 }
 
 // release ends a claim that led to no commit. It returns res, which may be nil, or the failure that

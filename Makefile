@@ -19,15 +19,27 @@ PURE = . ./infra/... ./internal/body ./internal/brokerfault ./internal/capacity 
 	./worker/fingerprint ./worker/identity ./worker/internal/policy ./worker/reason
 CONCURRENT = $(filter-out $(shell $(GO) list -e $(PURE)),$(shell $(GO) list ./...))
 
+# STORE selects the store of run, env and torture. The worker for PostgreSQL is the billing example.
+ifneq ($(filter run env torture,$(MAKECMDGOALS)),)
+ifeq ($(STORE),postgres)
+STORE_WORKER = billing
+STORE_FLAGS = --store postgres
+ENV_FLAGS = --add-queue '$(or $(QUEUES),orders$(comma)invoices)' --sql '$(or $(SQL),docs/examples/billing/schema.sql)'
+else ifneq ($(or $(STORE),cosmos),cosmos)
+$(error STORE is "$(STORE)": use cosmos, which is the default, or postgres)
+endif
+endif
+comma = ,
+
 .DEFAULT_GOAL := help
-.PHONY: compat compat-upgrade compat-record
+.PHONY: compat compat-upgrade compat-record billing
 .PHONY: help run test test-long test-race build typecheck env lint format vet tidy check fuzz model torture bench conformance clients infra image official azure-verify vulnerabilities secrets release-build release-dry-run site screenshots clean
 
 help: ## Show the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-run: build ## Run the demo on the embedded emulators
-	@./bin/devenv demo
+run: build $(STORE_WORKER) ## Run the demo on the embedded emulators; STORE=postgres uses a real PostgreSQL
+	@./bin/devenv demo $(STORE_FLAGS)
 
 test: ## Run the tests; LONG=1 adds the long simulations
 	$(TEST) $(if $(LONG),,-short) ./...
@@ -43,11 +55,14 @@ build: ## Build the programs into bin/
 	@mkdir -p bin
 	$(GO) build -o bin/ ./cmd/...
 
+billing:
+	$(GO) build -o bin/ ./docs/examples/billing
+
 typecheck: ## Compile every package, including the examples
 	$(GO) build ./...
 
-env: build ## Start the Service Bus and Cosmos DB emulators
-	@./bin/devenv
+env: build $(STORE_WORKER) ## Start the emulators; STORE=postgres adds PostgreSQL, with the file SQL and QUEUES
+	@./bin/devenv $(STORE_FLAGS) $(ENV_FLAGS)
 
 lint: ## Run the linters pinned in tools/go.mod, which include go vet
 	$(GO) tool -modfile=tools/go.mod golangci-lint run ./...
@@ -80,8 +95,8 @@ fuzz: ## Run each fuzz target for FUZZTIME (10s)
 model: ## Check SEEDS (2000) generated scenarios, from SEED (1) on, against a sequential model
 	$(GO) test -count=1 -timeout 0 ./testenv/model -seeds $(or $(SEEDS),2000) -seed $(or $(SEED),1)
 
-torture: build ## Inject crashes and faults into real processes for MINUTES (1) with SEED, then audit
-	@./bin/devenv torture --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED))
+torture: build $(STORE_WORKER) ## Inject crashes and faults into real processes for MINUTES (1) with SEED and STORE, then audit
+	@./bin/devenv torture $(STORE_FLAGS) --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED))
 
 bench: ## Compare the worker with hand-written SDK loops; WORKLOADS=regexp selects, LONG=1 extends
 	@$(GO) -C testenv/bench test -run TestTable -timeout 0 -table -workloads '$(value WORKLOADS)' $(if $(LONG),-long)

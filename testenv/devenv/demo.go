@@ -22,6 +22,8 @@ const demoLimit = 60 * time.Second
 
 func newDemo(sys system) *cobra.Command {
 	var p programs
+	var b billing
+	var s store
 	c := &cobra.Command{
 		Use:   "demo",
 		Short: "Send sample messages through real workers and show each outcome",
@@ -31,12 +33,24 @@ There are three rounds: orderworker creates orders, shop updates existing docume
 installed), and two consumers read a topic, one of them with sessions. Each worker is a separate process with
 the same variables as in Azure.
 
+With --store postgres there is one round: the billing example creates invoices on a real server.
+
 On a terminal the demo keeps running until Ctrl-C. Otherwise it exits with 0 if every outcome was as expected.`,
 		Args: noArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return runDemo(c.Context(), p, sys) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := s.rejectFlags(c.Flags(), programFlags, billingFlags); err != nil {
+				return err
+			}
+			if s == storePostgres {
+				return runBillingDemo(c.Context(), b, sys)
+			}
+			return runDemo(c.Context(), p, sys)
+		},
 	}
 
 	p.bind(c.Flags())
+	b.bind(c.Flags())
+	s.bind(c.Flags())
 	return c
 }
 
@@ -68,7 +82,7 @@ func runDemo(ctx context.Context, p programs, sys system) error {
 		if err != nil || !sys.terminal() {
 			return err
 		}
-		return orders.stayUp(ctx)
+		return orders.stayUp(ctx, workerCommand(), `{"message_id":"2001","body":{"orderId":"2001","amount":5}}`)
 	})
 }
 
@@ -79,13 +93,18 @@ type demo struct {
 	sent []*demoMessage
 }
 
-// withDemo calls f and then stops the workers. Their logs are kept after a failure, but not after
-// an interruption.
-func withDemo(ctx context.Context, sys system, p programs, kind work, f func(*demo) error) (err error) {
+// withDemo calls [env.runDemo] on a new environment.
+func withDemo(ctx context.Context, sys system, p programs, kind work, f func(*demo) error) error {
 	e, err := newEnv(sys, p, kind, demoLock, nil, "WORKER_DRAIN_TIMEOUT=5s", "WORKER_RETRY_DEFER=true")
 	if err != nil {
 		return err
 	}
+	return e.runDemo(ctx, sys, f)
+}
+
+// runDemo calls f, stops the workers and closes e. Their logs are kept after a failure, but not
+// after an interruption.
+func (e *env) runDemo(ctx context.Context, sys system, f func(*demo) error) (err error) {
 	defer func() { err = errors.Join(err, e.Close()) }()
 
 	failed := f(&demo{env: e, sys: sys})
@@ -178,11 +197,11 @@ func (d *demo) send(ctx context.Context, messages ...*demoMessage) error {
 	return nil
 }
 
-// arrived returns the events of all successful sends.
+// arrived returns the events of all successful sends to the workers.
 func (d *demo) arrived() []history.Event {
 	var sent []history.Event
 	for _, e := range d.History.Events() {
-		if e.Op == history.Send && e.Effect {
+		if e.Op == history.Send && e.Effect && e.Entity != invoicesQueue {
 			sent = append(sent, e)
 		}
 	}
@@ -232,16 +251,13 @@ func (d *demo) report() (wrong int) {
 	return wrong
 }
 
-// stayUp keeps everything running and reports each further message, until Ctrl-C.
-func (d *demo) stayUp(ctx context.Context) error {
+// stayUp keeps everything running and reports each further message, until Ctrl-C. It suggests that
+// the user send a sample with the command worker.
+func (d *demo) stayUp(ctx context.Context, worker, sample string) error {
 	d.sys.printLine("\nThe worker keeps running until Ctrl-C. Try it from another terminal:\n")
-	printExports(d.sys.stdout, d.Env, d.at)
-	worker := workerCommand()
+	printExports(d.sys.stdout, d.Env, d.database, d.at)
 	d.sys.printLine("")
-	d.sys.printLine(
-		"echo '{\"message_id\":\"2001\",\"body\":{\"orderId\":\"2001\",\"amount\":5}}' | %s send   # send it "+
-			"twice, then change the amount",
-		worker)
+	d.sys.printLine("echo '%s' | %s send   # send it twice, then change the amount", sample, worker)
 	d.sys.printLine("%s deadletter list   # dead letters and their verdicts", worker)
 	d.sys.printLine("curl -s http://%s/queues   # message counts\n", d.at.Management)
 
@@ -256,11 +272,16 @@ func (d *demo) stayUp(ctx context.Context) error {
 		shown[m.sequence] = true
 	}
 
+	describe := (*outcome).summary
+	if d.database != nil { // its writes are not in the history
+		describe = (*outcome).settlement
+	}
+
 	_, err = poll(ctx, 100*time.Millisecond, func() (bool, error) {
 		for _, e := range d.arrived() {
 			if o := outcomeOf(d.History.Events(), e.Sequence, e.Key); o != nil && !shown[e.Sequence] {
 				shown[e.Sequence] = true
-				d.sys.printLine("  %s: %s %s", e.Key, o.summary(), d.description(e.Sequence))
+				d.sys.printLine("  %s: %s %s", e.Key, describe(o), d.description(e.Sequence))
 			}
 		}
 		_, err := d.fleet.alive()

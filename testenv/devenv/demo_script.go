@@ -115,6 +115,11 @@ func (d *demo) crash(ctx context.Context) error {
 		1,
 	)
 	m.deliveries = 2
+	return d.sendAndReplace(ctx, m, alive[0])
+}
+
+// sendAndReplace sends a message that gets the first worker killed, and has a second one settle it.
+func (d *demo) sendAndReplace(ctx context.Context, m *demoMessage, first *process) error {
 	if err := d.send(ctx, m); err != nil {
 		return err
 	}
@@ -123,9 +128,9 @@ func (d *demo) crash(ctx context.Context) error {
 	defer cancel()
 
 	select {
-	case <-alive[0].done:
+	case <-first.done:
 	case <-ctx.Done():
-		return fmt.Errorf("worker 1 did not commit order 1005 within %v", demoLimit)
+		return fmt.Errorf("worker 1 did not commit order %s within %v", m.ID, demoLimit)
 	}
 
 	if _, err := d.fleet.start(); err != nil {

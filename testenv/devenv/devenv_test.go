@@ -324,6 +324,16 @@ func TestRun_ExplainsUsageErrors(t *testing.T) {
 		{"a worker that was not built", []string{"torture"}, exitFailure, "make build"},
 		{"zero duration", []string{"torture", "--minutes", "0"}, exitUsage, "--minutes"},
 		{"no workers", []string{"torture", "--workers", "0"}, exitUsage, "--workers"},
+		{"an unknown store", []string{"demo", "--store", "mysql"}, exitUsage, "use cosmos or postgres"},
+		{"SQL for Cosmos DB", []string{"--sql", wrong}, exitUsage, "--sql does not apply to --store cosmos"},
+		{"documents for PostgreSQL", []string{"--store", "postgres", "--seed", wrong}, exitUsage, "--seed does not"},
+		{"shop for PostgreSQL", []string{"torture", "--store", "postgres", "--shop", wrong}, exitUsage, "--shop does"},
+		{"billing was not built", []string{"demo", "--store", "postgres"}, exitFailure, "make run STORE=postgres"},
+		{
+			"a missing SQL file",
+			[]string{"demo", "--store", "postgres", "--billing", wrong, "--sql", filepath.Join(empty, "none")},
+			exitUsage, "--sql",
+		},
 		{"zero rate", []string{"torture", "--rate", "0"}, exitUsage, "--rate"},
 	}
 
@@ -350,6 +360,8 @@ func TestWorkerEnvironment_DropsServiceVariables(t *testing.T) {
 	got := workerEnvironment([]string{
 		"PATH=/bin",
 		"COSMOS_KEY=x",
+		"POSTGRES_SCHEMA=x",
+		"PGHOST=x",
 		"AZURE_CLIENT_ID=y",
 		"OTEL_SERVICE_NAME=z",
 		"HOME=/",

@@ -27,7 +27,12 @@ type env struct {
 	provider *provider
 	// client sends HTTP requests to fleet, which accepts them only if the work is groups.
 	client *traffic.Client
+	// database is the store if that is PostgreSQL, and otherwise nil.
+	database *database
 }
+
+// Close stops the emulators and the database.
+func (e *env) Close() error { return errors.Join(e.Env.Close(), e.database.close()) }
 
 // work selects a round's workload.
 type work int
@@ -127,10 +132,7 @@ func (e *env) addFleets(sys system, p programs, settings []string) (err error) {
 
 // fleets returns the fleets in use.
 func (e *env) fleets() []*fleet {
-	if e.next == nil {
-		return []*fleet{e.fleet}
-	}
-	return []*fleet{e.fleet, e.next}
+	return slices.DeleteFunc([]*fleet{e.fleet, e.next}, func(f *fleet) bool { return f == nil })
 }
 
 // stop stops all workers gracefully.

@@ -118,13 +118,18 @@ func (f *fleet) lastLines(p *process) string {
 
 // send passes JSON lines to the worker's send command.
 func (f *fleet) send(ctx context.Context, lines ...string) error {
-	cmd := exec.CommandContext(ctx, f.program, "send")
+	return f.command(ctx, strings.Join(lines, "\n"), "send")
+}
+
+// command runs one of the worker's commands to its end.
+func (f *fleet) command(ctx context.Context, stdin, name string) error {
+	cmd := exec.CommandContext(ctx, f.program, name)
 	cmd.Env = f.environ
-	cmd.Stdin = strings.NewReader(strings.Join(lines, "\n"))
+	cmd.Stdin = strings.NewReader(stdin)
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("orderworker send: %w\n%s", err, strings.TrimSpace(errs.String()))
+		return fmt.Errorf("%s %s: %w\n%s", filepath.Base(f.program), name, err, strings.TrimSpace(errs.String()))
 	}
 	return nil
 }

@@ -151,6 +151,14 @@ func (o *outcome) summary() string {
 	return fmt.Sprintf("committed once, completed at delivery %d", o.deliveries)
 }
 
+// settlement describes the outcome as far as the broker knows it.
+func (o *outcome) settlement() string {
+	if !o.completed {
+		return "dead-lettered as " + o.reason
+	}
+	return fmt.Sprintf("completed at delivery %d", o.deliveries)
+}
+
 // longHex finds hashes; the demo prints only their first eight digits.
 var longHex = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24,}\b`)
 

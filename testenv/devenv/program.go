@@ -64,7 +64,7 @@ func findProgram(flag, given, name string) (string, error) {
 // worker at a real service.
 func workerEnvironment(environ, settings []string) []string {
 	env := slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
-		return slices.ContainsFunc([]string{"SERVICEBUS_", "COSMOS_", "WORKER_", "AZURE_", "OTEL_"},
+		return slices.ContainsFunc([]string{"SERVICEBUS_", "COSMOS_", "POSTGRES_", "PG", "WORKER_", "AZURE_", "OTEL_"},
 			func(prefix string) bool { return strings.HasPrefix(pair, prefix) })
 	})
 	return append(env, settings...)

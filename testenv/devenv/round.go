@@ -19,13 +19,19 @@ import (
 // maxBacklog is the queue length at which sending pauses, so that every round can drain.
 const maxBacklog = 2000
 
+// A stream generates the messages of a round.
+type stream interface {
+	Next() traffic.Message
+	Poison() traffic.Message
+}
+
 // round is one environment with workers under faults.
 type round struct {
 	*env
 	sys     system
 	options tortureOptions
 	seed    uint64
-	stream  *traffic.Stream
+	stream  stream
 	started time.Time
 	// request sends an HTTP request in the background.
 	request func(traffic.Message)
@@ -52,7 +58,7 @@ func (r *round) run(ctx context.Context, length time.Duration, sum *tally) (err 
 	}
 
 	r.sys.printLine("Faults have ended; waiting for the queues to drain.")
-	drained := r.drain()
+	drained := r.drain(r.backlog)
 	err = errors.Join(drained, r.stop(), r.exitErrs)
 	if drained == nil {
 		run, report := r.check(r.sent)
@@ -242,14 +248,14 @@ func (r *round) end(p *process, gracefully bool) {
 	r.exitErrs = errors.Join(r.exitErrs, err)
 }
 
-// drain keeps workers running until the queues and outboxes are empty. It has its own timeout, so
-// messages sent before a Ctrl-C are still checked.
-func (r *round) drain() error {
+// drain keeps workers running until the backlog is zero. It has its own timeout, so messages sent
+// before a Ctrl-C are still checked.
+func (r *round) drain(backlog func() (int, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainLimit)
 	defer cancel()
 	left := 0
 	drained, err := poll(ctx, 100*time.Millisecond, func() (done bool, err error) {
-		left, err = r.backlog()
+		left, err = backlog()
 		return left == 0, errors.Join(err, r.replenish())
 	})
 	if err == nil && !drained {
@@ -274,14 +280,16 @@ func (r *round) backlog() (int, error) {
 	return left + c.Active + c.Locked + c.Deferred + c.Scheduled, err
 }
 
+func (r *round) progressInterval() time.Duration {
+	if r.sys.terminal() {
+		return time.Second
+	}
+	return 10 * time.Second
+}
+
 // progress prints a status line, more often on a terminal.
 func (r *round) progress(ctx context.Context) error {
-	interval := 10 * time.Second
-	if r.sys.terminal() {
-		interval = time.Second
-	}
-
-	_, err := poll(ctx, interval, func() (bool, error) {
+	_, err := poll(ctx, r.progressInterval(), func() (bool, error) {
 		counts, err := r.Broker.Counts(r.Queue.Name)
 		r.mu.Lock()
 		defer r.mu.Unlock()

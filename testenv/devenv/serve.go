@@ -15,6 +15,7 @@ import (
 
 	"github.com/orderworker/orderworker/testenv"
 	"github.com/orderworker/orderworker/testenv/history"
+	"github.com/orderworker/orderworker/testenv/postgres"
 )
 
 // The ports of Microsoft's emulators.
@@ -46,6 +47,8 @@ type serveOptions struct {
 	lock        time.Duration
 	deliveries  int
 	historyFile string
+	store       store
+	sqlFiles    []string
 }
 
 func (o *serveOptions) bind(f *pflag.FlagSet) {
@@ -68,6 +71,9 @@ func (o *serveOptions) bind(f *pflag.FlagSet) {
 		"declare a container as DATABASE/NAME[:/path,...][:ttl=TTL][:unique=/path,...]; repeatable")
 	f.StringArrayVar(&o.seeds, "seed", nil,
 		"load JSON documents from [DATABASE/NAME=]FILE, by default into the first container; repeatable")
+
+	o.store.bind(f)
+	f.StringArrayVar(&o.sqlFiles, "sql", nil, "for postgres, run this SQL `FILE` at the start; repeatable")
 }
 
 func newServe(sys system) *cobra.Command {
@@ -79,12 +85,19 @@ func newServe(sys system) *cobra.Command {
 
 By default there is a queue named orders, and a container orders/orders with partition key /pk. The emulators
 use the real protocols on the ports of Microsoft's emulators, without TLS. Unsupported requests fail with an
-error and are reported here. docs/emulators.md lists the tested SDKs and the differences from Azure.`,
+error and are reported here. docs/emulators.md lists the tested SDKs and the differences from Azure.
+
+With --store postgres, a real PostgreSQL server on a free loopback port takes the place of Cosmos DB.`,
 		Example: `  devenv --config Config.json
   devenv --topic order-events:billing,shipping+sessions
-  devenv --container shop/orders:/tenant,/customerId:ttl=720h --seed orders.json`,
+  devenv --container shop/orders:/tenant,/customerId:ttl=720h --seed orders.json
+  devenv --store postgres --sql schema.sql --add-queue orders,invoices`,
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if err := o.store.rejectFlags(c.Flags(), []string{"container", "seed"}, []string{"sql"}); err != nil {
+				return err
+			}
+
 			addresses, err := o.addresses()
 			if err != nil {
 				return err
@@ -110,7 +123,18 @@ func serve(ctx context.Context, o serveOptions, addresses testenv.Addresses, sys
 		return withFix(err)
 	}
 
-	o.printIntro(sys.stdout, env, at)
+	if o.store == storePostgres {
+		var db *database
+		if db, err = startDatabase(ctx, postgres.Options{}, o.sqlFiles...); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, db.close()) }()
+
+		o.printPostgresIntro(sys.stdout, env, db, at)
+	} else {
+		o.printIntro(sys.stdout, env, at)
+	}
+
 	<-ctx.Done()
 	fmt.Fprintln(sys.stdout, "\nStopped.")
 	return nil
@@ -124,7 +148,11 @@ func (o serveOptions) addresses() (testenv.Addresses, error) {
 		}
 	}
 	at := func(port int) string { return net.JoinHostPort(o.host, strconv.Itoa(port+o.portOffset)) }
-	return testenv.Addresses{AMQP: at(portAMQP), Management: at(portManagement), Cosmos: at(portCosmos)}, nil
+	addresses := testenv.Addresses{AMQP: at(portAMQP), Management: at(portManagement)}
+	if o.store != storePostgres { // otherwise the idle emulator takes any free loopback port
+		addresses.Cosmos = at(portCosmos)
+	}
+	return addresses, nil
 }
 
 // environment creates and seeds the emulators. Warnings and unsupported requests go to stderr.

@@ -20,7 +20,7 @@ func (o serveOptions) printIntro(w io.Writer, env *testenv.Env, at testenv.Addre
 	fmt.Fprintf(w, "  Management   http://%s/health and /queues\n", at.Management)
 	fmt.Fprintf(w, "  Cosmos DB    http://%s  database %s, container %s\n", at.Cosmos, env.Database, env.Container)
 	fmt.Fprintf(w, "\nPaste these worker settings into another terminal:\n\n")
-	printExports(w, env, at)
+	printExports(w, env, nil, at)
 	if note := o.note(); note != "" {
 		fmt.Fprintf(w, "\n%s\n", note)
 	}
@@ -30,6 +30,36 @@ func (o serveOptions) printIntro(w io.Writer, env *testenv.Env, at testenv.Addre
 	fmt.Fprintf(w, "%s run\n", worker)
 	fmt.Fprintf(w, "echo '{\"message_id\":\"1042\",\"body\":{\"orderId\":\"1042\",\"amount\":40}}' | %s send\n", worker)
 	fmt.Fprintf(w, "curl -s http://%s/queues\n", dialAddress(at.Management))
+}
+
+// printPostgresIntro is [serveOptions.printIntro] for PostgreSQL.
+func (o serveOptions) printPostgresIntro(w io.Writer, env *testenv.Env, db *database, at testenv.Addresses) {
+	fmt.Fprintf(w, "The Service Bus emulator and PostgreSQL are running. Data is kept until Ctrl-C.\n\n")
+	fmt.Fprintf(w, "  Service Bus  sb://%s  %s\n", at.AMQP, describeQueue(env.Queue))
+	fmt.Fprintf(w, "  Management   http://%s/health and /queues\n", at.Management)
+	fmt.Fprintf(w, "  PostgreSQL   %s  %s\n", db.primary.Addr(), describeSQL(o.sqlFiles))
+	fmt.Fprintf(w, "\nPaste these worker settings into another terminal:\n\n")
+	printExports(w, env, db, at)
+	if note := o.note(); note != "" {
+		fmt.Fprintf(w, "\n%s\nPostgreSQL listens only on loopback.\n", note)
+	}
+
+	worker := "go run ."
+	if path, err := findProgram("--billing", "", "billing"); err == nil {
+		worker = programCommand(path)
+	}
+	fmt.Fprintf(w, "\nThen run your program, for example:\n\n")
+	fmt.Fprintf(w, "%s migrate\n", worker)
+	fmt.Fprintf(w, "echo '%s' | %s send\n", billingSample, worker)
+	fmt.Fprintf(w, "%s run\n", worker)
+	fmt.Fprintf(w, "curl -s http://%s/queues\n", dialAddress(at.Management))
+}
+
+func describeSQL(files []string) string {
+	if len(files) == 0 {
+		return "empty; --sql FILE creates your tables"
+	}
+	return "tables from " + strings.Join(files, ", ")
 }
 
 func describeQueue(q servicebus.Queue) string {
@@ -44,10 +74,10 @@ func describeQueue(q servicebus.Queue) string {
 	return fmt.Sprintf("queue %s: lock %v, %d deliveries, %s", q.Name, q.LockDuration, q.MaxDeliveryCount, duplicates)
 }
 
-// printExports prints the settings for a worker on this machine.
-func printExports(w io.Writer, env *testenv.Env, at testenv.Addresses) {
+// printExports prints the settings for a worker on this machine. db may be nil.
+func printExports(w io.Writer, env *testenv.Env, db *database, at testenv.Addresses) {
 	local := strings.NewReplacer(at.AMQP, dialAddress(at.AMQP), at.Cosmos, dialAddress(at.Cosmos))
-	for _, s := range env.Settings() {
+	for _, s := range db.settings(env) {
 		fmt.Fprintf(w, "export %s=%s\n", s.Name, quote(local.Replace(s.Value)))
 	}
 	if env.Queue.RequiresSession {
@@ -93,6 +123,11 @@ func workerCommand() string {
 		}
 		return "orderworker"
 	}
+	return programCommand(path)
+}
+
+// programCommand returns the command that starts the program at path from the current directory.
+func programCommand(path string) string {
 	here, err := os.Getwd()
 	if err != nil {
 		return quote(path)

@@ -101,8 +101,13 @@ func (t *tally) print(w io.Writer) {
 	fmt.Fprintf(w, "deferrals      %7d\n", t.deferrals)
 	fmt.Fprintf(w, "faults         %7d\n", t.faults)
 	fmt.Fprintf(w, "workers        %7d  %d killed, %d stopped\n\n", t.started, t.killed, t.stopped)
+	printReport(w, t.invariants)
+}
+
+// printReport prints one line per invariant.
+func printReport(w io.Writer, report history.Report) {
 	fmt.Fprintf(w, "checked  failed  invariant\n")
-	for _, p := range t.invariants {
+	for _, p := range report {
 		fmt.Fprintf(w, "%7d  %6d  %s\n", p.Checked, len(p.Broken), p.Sentence)
 	}
 }

@@ -29,6 +29,8 @@ const tortureLock = 6 * time.Second
 // tortureOptions are the flags of torture.
 type tortureOptions struct {
 	programs
+	billing billing
+	store   store
 	minutes float64
 	seed    uint64
 	workers int
@@ -58,10 +60,20 @@ workers defer waiting messages instead of keeping them locked.
 Then the faults end, the queues drain, and the emulators' history is checked. If a guarantee was
 violated, the history is saved to a file and the exit code is 1.
 
+With --store postgres, the billing example gets such orders, half of them for three customers.
+Workers are killed and frozen, connections are cut during COMMIT, the server crashes, and its
+synchronous standby stalls and is promoted. Faults go on past the time until each kind has struck.
+The audit compares the example's tables and events with what was sent.
+
 The seed determines messages, faults and kills but not process scheduling, so two runs with one
 seed are similar, not identical.`,
 		Args: noArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return runTorture(c.Context(), o, sys) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := o.store.rejectFlags(c.Flags(), programFlags, billingFlags); err != nil {
+				return err
+			}
+			return runTorture(c.Context(), o, sys)
+		},
 	}
 
 	c.Flags().Float64Var(&o.minutes, "minutes", 1, "how long to inject faults; draining takes additional time")
@@ -69,6 +81,8 @@ seed are similar, not identical.`,
 	c.Flags().IntVar(&o.workers, "workers", 3, "worker processes at a time")
 	c.Flags().IntVar(&o.rate, "rate", 100, "messages per second")
 	o.bind(c.Flags())
+	o.billing.bind(c.Flags())
+	o.store.bind(c.Flags())
 	return c
 }
 
@@ -89,7 +103,12 @@ func (o tortureOptions) validate() error {
 func (o tortureOptions) defers() bool { return o.seed&2 != 0 }
 
 func runTorture(ctx context.Context, o tortureOptions, sys system) error {
-	if err := errors.Join(o.validate(), o.find()); err != nil {
+	find, rounds, command := o.find, o.cosmosRounds, "devenv torture"
+	if o.store == storePostgres {
+		find, rounds, command = o.billing.find, o.billingRounds, "devenv torture --store postgres"
+	}
+
+	if err := errors.Join(o.validate(), find()); err != nil {
 		return err
 	}
 	if o.seed == 0 {
@@ -99,19 +118,19 @@ func runTorture(ctx context.Context, o tortureOptions, sys system) error {
 	duration := time.Duration(o.minutes * float64(time.Minute)).Round(time.Second / 10)
 	sys.printLine("Torture with seed %d for %v: %d workers, %d messages per second.", o.seed, duration,
 		o.workers, o.rate)
-	var sum tally
-	failure := o.rounds(ctx, duration, sys, &sum)
-	sum.print(sys.stdout)
-	if failure != nil {
-		return fmt.Errorf("%w\nRepeat with: devenv torture --minutes %v --seed %d", failure, o.minutes, o.seed)
+	if err := rounds(ctx, duration, sys); err != nil {
+		return fmt.Errorf("%w\nRepeat with: %s --minutes %v --seed %d", err, command, o.minutes, o.seed)
 	}
 
 	sys.printLine("\nAll invariants held. Seed %d.", o.seed)
 	return nil
 }
 
-// rounds alternates the kinds of round until the time is up, ctx ends or a check fails.
-func (o tortureOptions) rounds(ctx context.Context, duration time.Duration, sys system, sum *tally) error {
+// cosmosRounds alternates the kinds of round until the time is up, ctx ends or a check fails.
+func (o *tortureOptions) cosmosRounds(ctx context.Context, duration time.Duration, sys system) error {
+	var sum tally
+	defer sum.print(sys.stdout)
+
 	kinds := []work{creates, sends, claims, groups}
 	turns := math.Ceil(float64(duration) / (float64(len(kinds)) * float64(roundLimit)))
 	each := time.Duration(float64(duration) / (float64(len(kinds)) * turns))
@@ -123,7 +142,7 @@ func (o tortureOptions) rounds(ctx context.Context, duration time.Duration, sys 
 		if err != nil {
 			return err
 		}
-		if err := r.run(ctx, each, sum); err != nil {
+		if err := r.run(ctx, each, &sum); err != nil {
 			return err
 		}
 	}

@@ -73,7 +73,7 @@ func (postgres) Open(ctx context.Context, v settings.Values, with driver.Options
 
 	// The worker waits for a server that is down, but waiting does not migrate a schema.
 	if err, permanent := errors.AsType[*worker.MisconfiguredError](s.Ready(ctx)); permanent {
-		s.Close()
+		_ = s.Close() // always nil
 		return nil, err
 	}
 	for _, f := range c.checkRetention() {

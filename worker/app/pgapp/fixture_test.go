@@ -161,6 +161,7 @@ func (f *fixture) ok(args ...string) string {
 func (f *fixture) deliver(messages ...string) map[string]int {
 	f.t.Helper()
 	w := f.Work(f.program)
+	f.WaitUntilSettled(patience) // for those that are already queued
 	for i := 0; i < len(messages); i += 2 {
 		f.Send(messages[i], messages[i+1])
 		f.WaitUntilSettled(patience)

@@ -96,7 +96,7 @@ func (g grantee) createRole(ctx context.Context, o pgstore.Options) (created boo
 	if err != nil {
 		return false, err
 	}
-	defer admin.Close()
+	defer func() { _ = admin.Close() }() // always nil
 
 	// Azure keeps a role's identity in its security label.
 	var labels []string

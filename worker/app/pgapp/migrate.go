@@ -114,7 +114,7 @@ func (m migration) apply(ctx context.Context, c *config, place settings.Place) e
 	if err != nil {
 		return err
 	}
-	defer store.Close()
+	defer func() { _ = store.Close() }() // always nil
 
 	from, to, err := store.Migrate(ctx)
 	switch {

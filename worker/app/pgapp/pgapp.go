@@ -20,9 +20,9 @@ import (
 )
 
 // Driver is the value of [app.Program.Store] for PostgreSQL.
-type Driver struct{ seal }
+type Driver struct{ seal } //nolint:unused // its method implements app.Store
 
-type seal = driver.Seal[postgres]
+type seal = driver.Seal[postgres] //nolint:unused // see Driver
 
 var _ app.Store = Driver{}
 

@@ -1,0 +1,104 @@
+package pgapp
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/deadletter/journaltest"
+	"github.com/orderworker/orderworker/pgstore/pgtest"
+	"github.com/orderworker/orderworker/worker"
+)
+
+func newJournal(t *testing.T) journal { return journal{pgtest.Store(t, "").Pool(), "orderworker"} }
+
+func collect(t *testing.T, j deadletter.Journal, q deadletter.Query) (all []deadletter.Entry) {
+	t.Helper()
+	for e, err := range j.Entries(t.Context(), q) {
+		require.NoError(t, err)
+		all = append(all, e)
+	}
+	return all
+}
+
+func TestJournal_AgreesWithTheMemoryJournal(t *testing.T) {
+	t.Parallel()
+	j, model := newJournal(t), &journaltest.Memory{}
+	texts := []string{"plain", "nul\x00", `nul\0`, `'); --`, "%_{schema}$1", `{"a",b}`, "é😀"}
+	start := time.Now().UTC().Truncate(time.Second)
+
+	for n := range 2*journalPageSize + 1 {
+		e := deadletter.Entry{
+			ID: fmt.Sprint(n), ActionID: "action", Actor: "actor", Why: texts[n%7],
+			At:    start.Add(time.Duration(n/3) * time.Second), // equal times span the end of a page
+			State: []deadletter.State{deadletter.Intended, deadletter.Done}[n%2],
+			Queue: texts[n%3], Plan: texts[n%5], ReplacedBy: texts[n%4],
+			PlanStep: deadletter.PlanStep{Sequence: int64(n%9 + 1), MessageID: texts[n%7], DocumentID: texts[n%6]},
+		}
+		require.NoError(t, j.Append(t.Context(), e))
+		require.NoError(t, model.Append(t.Context(), e))
+	}
+
+	queries := []deadletter.Query{{}, {Sequence: 4}, {State: deadletter.Done, Queue: "plain"}}
+	for _, text := range texts {
+		queries = append(queries, deadletter.Query{MessageID: text}, deadletter.Query{Plan: text, Queue: text},
+			deadletter.Query{AnyOf: map[string][]string{"messageId": {text}, "documentId": nil, "replacedBy": {text}}},
+			deadletter.Query{AnyOf: map[string][]string{"documentId": {text, "other"}}})
+	}
+
+	for _, q := range queries {
+		for _, q.From = range []time.Time{start, start.Add(time.Minute)} {
+			require.Equal(t, collect(t, model, q), collect(t, j, q), "%+v", q)
+		}
+	}
+
+	newest := collect(t, model, deadletter.Query{From: start})[:journalPageSize+1]
+	require.Equal(t, newest, collect(t, j, deadletter.Query{From: start, Most: len(newest)}))
+}
+
+func TestJournal_KeepsLargeSequenceNumbersOnce(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t)
+
+	const first = 66 << 48
+	for _, n := range []int64{0, 1, 1, 2} {
+		e := deadletter.Entry{ID: fmt.Sprint(n), At: time.Now(), PlanStep: deadletter.PlanStep{Sequence: first + n}}
+		require.NoError(t, j.Append(t.Context(), e))
+	}
+
+	found := collect(t, j, deadletter.Query{From: time.Now().Add(-time.Hour), Sequence: first + 1})
+	require.Len(t, found, 1)
+	require.EqualValues(t, first+1, found[0].Sequence)
+}
+
+func TestArchive_KeepsBytesUntilTheyExpire(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t)
+
+	data := bytes.Repeat([]byte("\x00\xffa"), 750_000)
+	require.NoError(t, j.Archive(t.Context(), "large", data, time.Hour))
+	archived, err := j.Archived(t.Context(), "large")
+	require.NoError(t, err)
+	require.True(t, bytes.Equal(data, archived))
+
+	require.NoError(t, j.Archive(t.Context(), "expired", data[:3], -time.Second))
+	for _, id := range []string{"expired", "absent", "\x00\xff"} {
+		_, err = j.Archived(t.Context(), id)
+		require.ErrorIs(t, err, worker.ErrNotFound)
+	}
+}
+
+func TestJournal_ReportsStoreErrors(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t)
+
+	j.schema = "missing"
+	require.ErrorAs(t, j.Append(t.Context(), deadletter.Entry{}), new(*worker.MisconfiguredError))
+
+	j.pool.Close()
+	require.ErrorAs(t, j.Append(t.Context(), deadletter.Entry{}), new(*worker.UnavailableError))
+}

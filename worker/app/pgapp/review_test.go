@@ -1,0 +1,225 @@
+package pgapp_test
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/worker/app"
+)
+
+// withDeadLetters returns a fixture with a commit, its conflict as dead letter 2, and rejected orders
+// as dead letters 3 and 4.
+func withDeadLetters(t *testing.T, settings ...string) *fixture {
+	t.Helper()
+	f := migrated(t, settings...)
+	f.deliver("m1", `{"id":"a","cents":5}`, "m1", `{"id":"a","cents":6}`,
+		"m3", `{"id":"c","cents":30,"reject":true}`, "m4", `{"id":"d","cents":400,"reject":true}`)
+	return f
+}
+
+// serve starts the web UI, and returns a function that gets a page.
+func (f *fixture) serve() (get func(path string) string) {
+	ctx, cancel := context.WithCancel(f.t.Context())
+	output, stdout := io.Pipe()
+	environ := []string{"POSTGRES_URL=" + f.url, "WORKER_ALLOW_KEYS=true"}
+	for _, pair := range f.Services.Environ() {
+		if strings.HasPrefix(pair, "SERVICEBUS_") {
+			environ = append(environ, pair)
+		}
+	}
+
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer stdout.Close()
+		app.Run(ctx, f.program, app.Process{
+			Args: []string{"deadletter", "serve", "--address", "127.0.0.1:0"}, Environ: environ,
+			Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stdout,
+		})
+	}()
+	f.t.Cleanup(func() {
+		cancel()
+		output.Close()
+		<-done
+	})
+
+	line, _ := bufio.NewReader(output).ReadString('\n')
+	base := regexp.MustCompile(`http://127[^/]+`).FindString(line)
+	require.NotEmpty(f.t, base, line)
+
+	return func(path string) string {
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
+		require.NoError(f.t, err)
+		response, err := http.DefaultClient.Do(request)
+		require.NoError(f.t, err)
+		defer response.Body.Close()
+
+		page, err := io.ReadAll(response.Body)
+		require.NoError(f.t, err)
+		require.Equal(f.t, http.StatusOK, response.StatusCode, "%s: %s", path, page)
+		requireOwnWords(f.t, string(page))
+		return string(page)
+	}
+}
+
+// Every command and page of a fixture is checked for the words of the other store.
+func TestWording_SuitsPostgreSQL(t *testing.T) {
+	t.Parallel()
+	f := withDeadLetters(t)
+
+	helped := 0
+	var help func(path ...string)
+	help = func(path ...string) {
+		code, out := offline(t, billing(), nil, append(path, "--help")...)
+		require.Zero(t, code)
+		requireOwnWords(t, out)
+		helped++
+
+		_, commands, _ := strings.Cut(out, "Available Commands:\n")
+		commands, _, _ = strings.Cut(commands, "\n\n")
+		for line := range strings.Lines(commands) {
+			help(append(path[:len(path):len(path)], strings.Fields(line)[0])...)
+		}
+	}
+	help()
+	require.Greater(t, helped, 30)
+
+	for _, command := range []string{
+		"check --peek 1", "check -o json", "get m1", "get m1 -o json", "manifest show", "manifest show -o json",
+		"manifest migrate --key body:/id", "outbox list", "retries list", "deadletter list", "deadletter list -o json",
+		"deadletter show 2", "deadletter show 2 -o json", "deadletter show 3", "deadletter export", "deadletter plan",
+		"deadletter edit 2 --message-id m9 --dry-run --accept-warning", "deadletter log", "version",
+	} {
+		f.ok(strings.Fields(command)...)
+	}
+	require.Contains(t, f.run(4, "get", "nothing"), "there is no record")
+	f.run(4, "get", "m3")
+
+	get := f.serve()
+	for _, path := range []string{
+		"/", "/overview", "/dashboard", "/history", "/messages.csv", "/messages/2", "/messages/3",
+		"/lookup?key=m1", "/lookup?key=nothing",
+	} {
+		get(path)
+	}
+}
+
+func TestWording_SuitsPostgreSQLInLogs(t *testing.T) {
+	t.Parallel()
+	f := migrated(t, "WORKER_LOG_LEVEL=debug")
+
+	var log bytes.Buffer
+	f.program.LogHandler = slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})
+	f.deliver("m1", `{"id":"a"}`, "m1", `{"id":"a"}`, "m1", `{"id":"b"}`, "m2", `{"reject":true}`, "m3", `[`)
+
+	require.Contains(t, log.String(), "first consumer manifest")
+	requireOwnWords(t, log.String())
+}
+
+func TestConflict_WithoutBodiesNamesTheSetting(t *testing.T) {
+	t.Parallel()
+	f := withDeadLetters(t)
+
+	const want = "is not kept. To compare later conflicts, set POSTGRES_KEEP_BODIES=true"
+	require.Contains(t, f.ok("deadletter", "show", "2"), want)
+	require.Contains(t, f.run(4, "deadletter", "diff", "2"), want)
+	require.Contains(t, f.serve()("/messages/2"), want)
+	require.Contains(t, f.DeadLetters()[0].Description, "POSTGRES_KEEP_BODIES")
+	require.NotContains(t, f.ok("get", "m1"), `"cents"`)
+}
+
+func TestConflict_WithBodiesShowsTheDifference(t *testing.T) {
+	t.Parallel()
+	f := withDeadLetters(t, "POSTGRES_KEEP_BODIES=true")
+
+	require.Contains(t, f.run(3, "deadletter", "diff", "2"), "/cents\n    - 5\n    + 6")
+	require.NotContains(t, f.ok("deadletter", "show", "2"), "not kept")
+	require.Contains(t, f.ok("get", "m1"), `"cents": 5`)
+
+	get := f.serve()
+	require.Contains(t, get("/messages/2"), "Differences")
+	require.Contains(t, get("/lookup?key=m1"), "Stored body")
+}
+
+func TestDeadletter_ActionsAreJournalled(t *testing.T) {
+	t.Parallel()
+	f := withDeadLetters(t)
+	f.lenient.Store(true)
+	dir := t.TempDir()
+	act := func(args ...string) string {
+		return f.ok(append(append([]string{"deadletter"}, args...), "--reason", "it's 100% \\ \x00 fine")...)
+	}
+
+	act("discard", "3", "--accept-warning", "--archive", filepath.Join(dir, "archive"))
+	require.Contains(t, f.run(4, "get", "m3"), "discarded")
+	act("restore", "3")
+	act("import", filepath.Join(dir, "archive"), "--execute")
+	require.Contains(t, f.run(1, "deadletter", "edit", "2", "--message-id", "m2", "--reason", "new"), "second set of rows")
+	act("edit", "2", "--message-id", "m2", "--accept-warning")
+	act("resubmit", "4")
+	f.deliver()
+
+	require.Equal(t, 5+6+30+400, f.count("SELECT sum(cents) FROM invoices"))
+	require.Empty(t, f.DeadLetters())
+	require.Regexp(t, `(?s)resubmit.*edit.*restore.*discard`, f.ok("deadletter", "log"))
+	require.Contains(t, f.serve()("/history"), "Restore")
+}
+
+func TestPlan_FitsOnlyItsSchema(t *testing.T) {
+	t.Parallel()
+	f := withDeadLetters(t)
+	f.lenient.Store(true)
+	f.ok("migrate", "--schema", "other")
+
+	plan := filepath.Join(t.TempDir(), "plan")
+	f.ok("deadletter", "plan", "--reason", "OnHold", "--file", plan)
+	text, err := os.ReadFile(plan)
+	require.NoError(t, err)
+	requireOwnWords(t, string(text))
+
+	apply := []string{"deadletter", "apply", plan, "--execute", "--reason", "fixed"}
+	require.Contains(t, f.run(2, append(apply, "--schema", "other")...), `POSTGRES_SCHEMA=orderworker (now "other")`)
+	require.Contains(t, migrated(t).run(2, apply...), "made with database=")
+
+	f.ok(apply...)
+	require.Equal(t, 5+30+400, f.count("SELECT sum(cents) FROM invoices"))
+}
+
+func TestGet_NeedsNoPartitionValue(t *testing.T) {
+	t.Parallel()
+	f := migrated(t, "WORKER_PARTITION=body:/id")
+	f.deliver("m1", `{"id":"a"}`, "m1", `{"id":"b"}`)
+
+	out := f.ok("get", "m1")
+	require.Equal(t, 1, strings.Count(out, "Stored as"), out)
+	require.Contains(t, out, "dead-lettered")
+	require.NotContains(t, out, "incomplete")
+	require.Contains(t, f.ok("deadletter", "list"), "conflict")
+}
+
+func TestOutbox_ListsAndDiscards(t *testing.T) {
+	t.Parallel()
+	f := migrated(t, "WORKER_DESTINATIONS=missing")
+	f.deliver("m1", `{"id":"a","to":"missing"}`)
+
+	require.Contains(t, f.ok("outbox", "list"), "~for.billing.m1")
+	require.Contains(t, f.ok("outbox", "show", "m1"), "Invoiced")
+	require.Contains(t, f.ok("get", "m1"), "outbox-pending")
+	require.Contains(t, f.serve()("/dashboard"), "~for.billing.m1")
+	require.Contains(t, f.run(1, "outbox", "send", "--execute", "--reason", "test"), "not sent")
+
+	f.ok("outbox", "discard", "m1", "--execute", "--reason", "test")
+	require.Contains(t, f.ok("outbox", "list"), "No messages are waiting")
+	require.Equal(t, 1, f.count("SELECT count(*) FROM orderworker.archive"))
+}

@@ -230,7 +230,8 @@ func (a *attempt) resolve(ctx context.Context) bool {
 		return a.setResult(Resolved,
 			a.settings.Terms.Fill("The handler continued with this result, and its [[documents]] are stored."))
 	case found.Done && result.Committed():
-		return a.setResult(Resolved, a.settings.Terms.Fill("The call is recorded as done. No [[documents]] were stored."))
+		return a.setResult(Resolved,
+			a.settings.Terms.Fill("The call is recorded as done. No [[documents]] were stored."))
 	case !found.Done && result.Cause == 0 && result.Judgement == 0:
 		return a.setResult(Freed, "The call is recorded as not done. The dead letter was kept: reprocess it.")
 	case result.Cause == worker.CauseUnavailable:

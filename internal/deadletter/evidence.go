@@ -46,8 +46,8 @@ func (r *Reviewer) misdirected(ctx context.Context, l *DeadLetter) string {
 	}
 
 	if container != "" {
-		return fmt.Sprintf(r.settings.Terms.Fill("%s processed against the [[container]] %s, but this command uses %s. "+
-			"Correct "+StoreSettings+". If the data has moved, add --moved-from %s."),
+		return fmt.Sprintf(r.settings.Terms.Fill("%s processed against the [[container]] %s, but this command "+
+			"uses %s. Correct "+StoreSettings+". If the data has moved, add --moved-from %s."),
 			subject, container, r.settings.Containers[0], ShellWord(container))
 	}
 	if l.documentID() == "" {

@@ -168,8 +168,9 @@ var rules = [...]rule{
 		first:    Compare,
 		judged:   worker.HashMissing,
 		editable: true,
-		meaning:  "The [[document]] stored under its key has no hash, so it is unknown whether it came from this message.",
-		futile:   "{doing} cannot help: the stored [[document]] has no hash. Compare the two manually.",
+		meaning: "The [[document]] stored under its key has no hash, so it is unknown whether it came " +
+			"from this message.",
+		futile: "{doing} cannot help: the stored [[document]] has no hash. Compare the two manually.",
 	},
 	{
 		kind:     OtherKey,

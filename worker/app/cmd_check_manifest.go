@@ -66,7 +66,8 @@ func (r *checkReport) checkLocation(ctx context.Context, location string) {
 		if other := deadletter.LocationOf(m.ApplicationProperties); other != "" && other != location {
 			r.addFinding(severity, r.config.Place.Noun,
 				r.config.fill("Correct "+deadletter.StoreSettings+", or repeated messages are applied "+
-					`again. If the move is intended, record it with "manifest migrate" and resolve those dead letters.`),
+					`again. If the move is intended, record it with "manifest migrate" and `+
+					`resolve those dead letters.`),
 				"dead letters were processed against the %s %+q, but the settings name %q",
 				r.config.Place.Noun, textfmt.Clip(other, 300), location)
 			return

@@ -122,8 +122,9 @@ func (c config) warnUnverified(sys system) bool {
 	}
 
 	a := c.Worker.Admission
-	fmt.Fprintf(sys.Stderr, c.fill("warning: [[container]] %s has no consumer manifest for %s. Unless the worker is %s "+
-		"with this [[container]], key %s, partition %s and consumer %q, a message may be applied twice or lost.\n"),
+	fmt.Fprintf(sys.Stderr, c.fill("warning: [[container]] %s has no consumer manifest for %s. Unless the "+
+		"worker is %s with this [[container]], key %s, partition %s and consumer %q, "+
+		"a message may be applied twice or lost.\n"),
 		c.Place.Name, c.Broker.Queue, c.program.Name, a.KeySource, a.Partition, a.Consumer)
 	return true
 }

@@ -47,7 +47,8 @@ func TestDocs_SettingsTableIsCurrent(t *testing.T) {
 	table.WriteString("| variable | flag | default | meaning |\n|---|---|---|---|\n")
 	for _, s := range (settings.Declaration{Store: new(config)}).Settings() {
 		if !slices.ContainsFunc(settings.List(), func(shared settings.Setting) bool { return shared.Help == s.Help }) {
-			fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", s.Variable, code("--", s.Flag), code("", s.Default), s.Help)
+			fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n",
+				s.Variable, code("--", s.Flag), code("", s.Default), s.Help)
 		}
 	}
 
@@ -57,6 +58,7 @@ func TestDocs_SettingsTableIsCurrent(t *testing.T) {
 func TestDocs_MigrateIsCurrent(t *testing.T) {
 	c := newMigrate(driver.Host{Program: "billing", Bind: func(*pflag.FlagSet, settings.Scope) {}})
 
-	requireGenerated(t, "cli.md", "migrate", fmt.Sprintf("```text\nbilling %s\n\n%s\n\nFlags:\n%s\nExamples:\n%s\n```\n",
+	requireGenerated(t, "cli.md", "migrate", fmt.Sprintf(
+		"```text\nbilling %s\n\n%s\n\nFlags:\n%s\nExamples:\n%s\n```\n",
 		c.UseLine(), c.Long, c.Flags().FlagUsagesWrapped(120), c.Example))
 }

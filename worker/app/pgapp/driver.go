@@ -22,7 +22,8 @@ func (postgres) Settings() settings.Store { return new(config) }
 
 func (postgres) Faults(p settings.Declaration) (faults []string) {
 	if len(p.Types) > 0 {
-		faults = append(faults, "Types does not apply to PostgreSQL, where the handler writes its own tables. Remove it")
+		faults = append(faults,
+			"Types does not apply to PostgreSQL, where the handler writes its own tables. Remove it")
 	}
 	if p.Changes {
 		faults = append(faults, "Changes does not apply to PostgreSQL, where any handler can update rows. Remove it")

@@ -36,8 +36,8 @@ func codeOf(err error) string {
 	return ""
 }
 
-// storeError returns the store error for a statement on the pool, or nil. A bare network error would
-// be taken for one of the broker.
+// storeError returns the store error for a statement on the pool, or nil. A bare network error
+// would be taken for one of the broker.
 func storeError(err error) error {
 	switch code := codeOf(err); {
 	case err == nil:
@@ -65,7 +65,8 @@ func (postgres) Explain(v settings.Values, about string, err error) []driver.Fin
 	}
 
 	var found driver.Findings
-	text := strings.Join(strings.Fields(strings.TrimPrefix(err.Error(), "pgstore: ")), " ") // pgx lists attempts in lines
+	// pgx lists its attempts in lines.
+	text := strings.Join(strings.Fields(strings.TrimPrefix(err.Error(), "pgstore: ")), " ")
 	found.Add(driver.Fault, about, fix, "%s: %s", v.Place.Name, text)
 	return found
 }

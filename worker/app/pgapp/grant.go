@@ -28,7 +28,8 @@ var privileges = []struct{ table, needed string }{
 	{"migration", "SELECT"},
 }
 
-// A grantee is a value of --grant. It has an object ID if its role is for a Microsoft Entra identity.
+// A grantee is a value of --grant. It has an object ID if its role is for a Microsoft Entra
+// identity.
 type grantee struct{ role, objectID, objectType string }
 
 // maxRoleBytes is the length to which the server would truncate a name.
@@ -40,7 +41,8 @@ var entraIdentity = regexp.MustCompile(`^(?:(user|group|service):)?([0-9a-f]{8}(
 func parseGrantee(v string) (grantee, error) {
 	role, identity, entra := strings.Cut(v, "=")
 	switch {
-	case role == "" || len(role) > maxRoleBytes || !utf8.ValidString(role) || strings.ContainsFunc(role, unicode.IsControl):
+	case role == "" || len(role) > maxRoleBytes,
+		!utf8.ValidString(role) || strings.ContainsFunc(role, unicode.IsControl):
 		return grantee{}, fmt.Errorf("%+q is not a role name of 1 to %d bytes", role, maxRoleBytes)
 	case role == "public":
 		return grantee{}, errors.New("public means every role. Name the worker's role")

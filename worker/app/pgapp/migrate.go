@@ -41,8 +41,8 @@ administrator. For other identities, put user: or group: before the object ID.
 --print writes the SQL for your own migration tool, and needs no connection.
 
 Exit codes: 0 the schema is up to date, 1 a failure, 2 invalid settings or usage.`,
-		Example: fmt.Sprintf("  %[1]s migrate\n  %[1]s migrate --grant worker\n  %[1]s migrate --print > 0007_inbox.sql",
-			h.Program),
+		Example: fmt.Sprintf(
+			"  %[1]s migrate\n  %[1]s migrate --grant worker\n  %[1]s migrate --print > 0007_inbox.sql", h.Program),
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			scope := settings.Connecting

@@ -100,7 +100,8 @@ func TestGrant_CreatesTheRoleOfAnIdentity(t *testing.T) {
 
 	require.Contains(t, f.ok("migrate", "--grant", "worker="+objectID, "--grant", "on-call=group:"+objectID),
 		`Created the role "worker"`)
-	require.Equal(t, 2, f.count(`SELECT count(*) FROM pg_shseclabel WHERE label ~ 'oid=`+objectID+`,type=(service|group)'`))
+	require.Equal(t, 2,
+		f.count(`SELECT count(*) FROM pg_shseclabel WHERE label ~ 'oid=`+objectID+`,type=(service|group)'`))
 	require.Equal(t, 1, f.count(`SELECT has_table_privilege('on-call', 'orderworker.inbox', 'INSERT')::int`))
 
 	require.NotContains(t, f.ok("migrate", "--grant", "worker="+objectID), "Created")

@@ -27,8 +27,9 @@ type seal = driver.Seal[postgres] //nolint:unused // see Driver
 var _ app.Store = Driver{}
 
 // Pool returns the store's connections, for work outside a handler, such as a GET route. Statements
-// on the pool are not part of any message's transaction, and count towards POSTGRES_MAX_CONNECTIONS.
-// Do not close it. Pool returns nil if the source that env belongs to has another store.
+// on the pool are not part of any message's transaction, and count towards
+// POSTGRES_MAX_CONNECTIONS. Do not close it. Pool returns nil if the source that env belongs to has
+// another store.
 func Pool(env *app.Env) *pgxpool.Pool {
 	if s, ok := driver.Held(env).(*store); ok {
 		return s.Pool()

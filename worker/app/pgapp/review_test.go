@@ -18,8 +18,8 @@ import (
 	"github.com/orderworker/orderworker/worker/app"
 )
 
-// withDeadLetters returns a fixture with a commit, its conflict as dead letter 2, and rejected orders
-// as dead letters 3 and 4.
+// withDeadLetters returns a fixture with a commit, its conflict as dead letter 2, and rejected
+// orders as dead letters 3 and 4.
 func withDeadLetters(t *testing.T, settings ...string) *fixture {
 	t.Helper()
 	f := migrated(t, settings...)
@@ -165,7 +165,8 @@ func TestDeadletter_ActionsAreJournalled(t *testing.T) {
 	require.Contains(t, f.run(4, "get", "m3"), "discarded")
 	act("restore", "3")
 	act("import", filepath.Join(dir, "archive"), "--execute")
-	require.Contains(t, f.run(1, "deadletter", "edit", "2", "--message-id", "m2", "--reason", "new"), "second set of rows")
+	require.Contains(t, f.run(1, "deadletter", "edit", "2", "--message-id", "m2", "--reason", "new"),
+		"second set of rows")
 	act("edit", "2", "--message-id", "m2", "--accept-warning")
 	act("resubmit", "4")
 	f.deliver()

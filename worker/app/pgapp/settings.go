@@ -45,7 +45,8 @@ func (c *config) Table() settings.StoreTable {
 		NamesConsumer: true,
 		Help: map[string]string{
 			"WORKER_ALLOW_KEYS": "allow connection strings and passwords for remote hosts",
-			"WORKER_CONSUMER":   "consumer name, which scopes every key; empty means the subscription, or else the program",
+			"WORKER_CONSUMER": "consumer name, which scopes every key; empty means the subscription, " +
+				"or else the program",
 			"WORKER_PARTITION": "source of the partition, whose handlers run one at a time on all replicas: key (one " +
 				"per message), property:NAME, body:/json/pointer, session-id or partition-key",
 		},
@@ -126,8 +127,8 @@ func parseSchema(v string) (string, error) {
 // A server is what a URL says, without its secrets.
 type server struct {
 	host, address, database string
-	// remote is true if any of the hosts is. The credentials may also come from libpq's variables and
-	// files.
+	// remote is true if any of the hosts is. The credentials may also come from libpq's variables
+	// and files.
 	remote, password, certificate bool
 }
 

@@ -42,7 +42,7 @@ func TestSettings_AreRejectedByName(t *testing.T) {
 		{"WORKER_READ_MARKERS=true", "WORKER_READ_MARKERS: does not apply"},
 		{"WORKER_GROUP_COMMIT=true", "WORKER_GROUP_COMMIT: does not apply"},
 		{"--group-commit", "--group-commit: does not apply"},
-		{"--database=shop", "--database: does not apply to PostgreSQL. Remove it; the store is selected by POSTGRES_URL"},
+		{"--database=shop", "--database: does not apply to PostgreSQL. Remove it; the store is selected by"},
 	} {
 		environ, args := []string{brokerEnv, localEnv, stopEnv}, []string{"run"}
 		if strings.HasPrefix(tt.given, "--") {

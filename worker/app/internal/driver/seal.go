@@ -1,7 +1,7 @@
 package driver
 
-// Public types embed the types of this file under unexported names. That carries a driver or a store
-// between packages without adding a method to the public API.
+// Public types embed the types of this file under unexported names. That carries a driver or a
+// store between packages without adding a method to the public API.
 
 // A Choice names a driver. Only a type that embeds a [Seal] is one.
 type Choice interface{ driver() Driver }

@@ -15,8 +15,8 @@ import (
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 )
 
-// Cosmos is the default [Store]. Once completed, its options lack only telemetry and the application
-// ID.
+// Cosmos is the default [Store]. Once completed, its options lack only telemetry and the
+// application ID.
 type Cosmos struct{ cosmosstore.Options }
 
 // Table implements [Store].
@@ -111,8 +111,8 @@ func (c *Cosmos) NeedsCredential() bool { return c.Key == "" }
 func (c *Cosmos) Complete(with Context) Place {
 	p, w := with.Program, with.Worker
 
-	// Inbox records must be separate documents whenever a message's first document might be missing,
-	// changed, or in a shared partition, and for claims.
+	// Inbox records must be separate documents whenever a message's first document might be
+	// missing, changed, or in a shared partition, and for claims.
 	c.InboxRecords = c.InboxRecords || with.NeedsInboxRecords || p.Changes || p.Claim.Lease > 0 ||
 		len(p.Types) == 0 || !w.Admission.Partition.IsKey()
 

@@ -2,8 +2,8 @@ package settings
 
 import "github.com/spf13/pflag"
 
-// Bind adds a flag for every setting of the program in the scope that has one. The flags of settings
-// that do not apply to its store are hidden, so that [Load] can reject them with a fix.
+// Bind adds a flag for every setting of the program in the scope that has one. The flags of
+// settings that do not apply to its store are hidden, so that [Load] can reject them with a fix.
 func (p Declaration) Bind(flags *pflag.FlagSet, scope Scope) {
 	own := p.settingsIn(scope)
 	for _, s := range own {

@@ -1,11 +1,12 @@
 // Package settings turns variables and flags into validated values. It does no network I/O.
 //
-// [Declaration.Bind] adds the settings to a command as flags, and [Load] returns the [Values] of each source. A
-// flag overrides a source's own variable, which overrides the shared variable, the program's
-// default and the built-in default, in that order. An operator command then fills the settings that
-// were not given from the consumer manifest, with [Values.Inherit].
+// [Declaration.Bind] adds the settings to a command as flags, and [Load] returns the [Values] of
+// each source. A flag overrides a source's own variable, which overrides the shared variable, the
+// program's default and the built-in default, in that order. An operator command then fills the
+// settings that were not given from the consumer manifest, with [Values.Inherit].
 //
-// To add a setting, add a row to table.go, or to the table of a [Store] if it sets one of its options.
+// To add a setting, add a row to table.go, or to the table of a [Store] if it sets one of its
+// options.
 package settings
 
 import (

@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	lockDuration   = 30 * time.Second
-	maxDeliveries  = 8
-	handlerTimeout = 20 * time.Second
-	claimLease     = 30 * time.Second
-	retrySpread    = 2 * time.Minute
+	lockDuration    = 30 * time.Second
+	maxDeliveries   = 8
+	handlerTimeout  = 20 * time.Second
+	claimLease      = 30 * time.Second
+	breakerFailures = 2
+	retrySpread     = 2 * time.Minute
 )
 
 // A replica is a process that runs a worker and serves requests.
@@ -95,7 +96,7 @@ func (r *replica) config() worker.Config {
 		MaxDeliveryCount: maxDeliveries,
 		HandlerTimeout:   handlerTimeout,
 		Retry:            worker.RetryConfig{Attempts: 2, Spread: retrySpread, Defer: w.deferral},
-		Breaker:          worker.BreakerConfig{Failures: 2},
+		Breaker:          worker.BreakerConfig{Failures: breakerFailures},
 		Admission:        w.admission,
 		Manifest:         worker.ManifestConfig{Source: queue},
 		Outbox:           worker.OutboxConfig{Sender: worker.NewSender(r.client), Destinations: []string{destination}},

@@ -11,6 +11,9 @@ const (
 	trafficTime = 40 * time.Second
 	// calmTime is when every fault has ended.
 	calmTime = 3 * time.Minute
+	// maxPoison stays below the number of failing messages that suggests a downstream outage, in
+	// which they would wait for a day.
+	maxPoison = 2*breakerFailures - 1
 )
 
 // A scenario is everything that a seed decides. Timing and the faults of single calls vary between
@@ -148,6 +151,10 @@ func generate(seed uint64) *scenario {
 		m := &message{key: fmt.Sprint("k", i), request: s.requests && d.percent(35), content: d.content(s.features, i)}
 		if i > 0 && d.percent(35) {
 			m = d.repeat(*oneOf(d, s.messages...), s.features, i)
+		}
+		for m.poison() && count(s.messages, (*message).poison) == maxPoison {
+			m.content = d.content(s.features, i)
+			m.key = fmt.Sprint("k", i)
 		}
 
 		m.number = int64(i + 1)

@@ -1,6 +1,9 @@
 // Package compat tests that this version is compatible with every release.
 //
 // Each directory under testdata is the baseline of one release: its interface in surface.txt, the
-// documents and files that it wrote, and its Go API for tools/apicheck. The tests run real programs
-// against the emulators and have the build tag compat. See docs/releases.md for the make targets.
+// documents and files that it wrote, and its Go API for tools/apicheck. A release with pgstore also
+// has postgres.sql, a database that it wrote. The one in testdata itself is of the first schema.
+//
+// The tests run real programs against the emulators, and pgstore against a real server. They have
+// the build tag compat. See docs/releases.md for the make targets.
 package compat

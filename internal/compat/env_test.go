@@ -33,7 +33,9 @@ func releases(t *testing.T) []string {
 
 	var names []string
 	for _, e := range entries {
-		names = append(names, e.Name())
+		if e.IsDir() {
+			names = append(names, e.Name())
+		}
 	}
 	return names
 }

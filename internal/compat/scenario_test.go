@@ -124,4 +124,12 @@ func TestRecord(t *testing.T) {
 	lines := slices.Sorted(maps.Keys(surfaceOf(t, v, dir)))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "surface.txt"), []byte(strings.Join(lines, "\n")+"\n"), 0o644))
 	tool(t, "go", "-C", "../../tools", "run", "./apicheck", "record", string(v), filepath.Join(dir, "api.zip"))
+
+	// No program in cmd links pgstore, so the release's own test writes the database.
+	if _, err := os.Stat(filepath.Join(string(v), "pgstore")); err == nil {
+		t.Setenv("POSTGRES_REQUIRED", "1")
+		tool(t, "go", "-C", string(v), "test", "-tags", "compat", "-count=1", "-run", "^TestDumpPostgres$",
+			"./internal/compat", "-dump", filepath.Join(dir, dumpName))
+		require.FileExists(t, filepath.Join(dir, dumpName))
+	}
 }

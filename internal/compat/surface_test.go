@@ -151,6 +151,8 @@ var declarations = []struct{ kind, files, pattern string }{
 	{"property", `^(worker|internal)/.*\.go$`, `= "(orderworker-[\w-]+)"`},
 	{"member", `^(cmd/orderworker|worker|internal/(deadletter|capacity))/.*\.go$`, `json:"(\w+)`},
 	{"store-member", `^cosmosstore/.*\.go$`, `json:"(\w+)`},
+	{"postgres-member", `^pgstore/.*\.go$`, `json:"(\w+)`},
+	{"postgres-variable", `^(worker/app|pgstore)/.*\.go$`, `"(POSTGRES_[A-Z_]+)"`},
 	{"azd", `^infra/\w+\.bicepparam$`, `'(ORDERWORKER_\w+)'`},
 	{"parameter FILE", `^infra/.*\.bicep$`, `(?m)^param (\w+)`},
 	{"template-output FILE", `^infra/[\w-]+\.bicep$`, `(?m)^output (\w+)`},

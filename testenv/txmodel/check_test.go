@@ -15,7 +15,7 @@ func (w *world) check() {
 
 	for _, m := range w.messages {
 		e, ok := w.endings[m]
-		if !ok || e.at > w.deadline(m) {
+		if (!ok || e.at > w.deadline(m)) && !w.mayWaitForADay(m) {
 			w.report("message starved", "ended: %t, at %v: %v", ok, e.at, m)
 		}
 		if ok {
@@ -161,6 +161,13 @@ func (w *world) mayNeedOperator(m *message) bool {
 		return conflicted || w.ran(m, rejects, ignores) || m.poison()
 	}
 	return disturbed || len(w.incidents) > 0 || m.losesResponse || w.ran(m, panics, hangs)
+}
+
+// mayWaitForADay reports whether m is, or is behind, a poison message in a suspected outage.
+func (w *world) mayWaitForADay(m *message) bool {
+	return w.suspected.Load() && slices.ContainsFunc(w.messages, func(p *message) bool {
+		return p.poison() && (p == m || w.sessions && !m.request && p.session() == m.session())
+	})
 }
 
 // deadline returns when a message must have ended.

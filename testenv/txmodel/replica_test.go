@@ -131,6 +131,10 @@ func (r *replica) Observe(e worker.Event) {
 		return
 	}
 
+	if e.Kind == worker.EventHandlerOutage {
+		r.world.suspected.Store(true)
+	}
+
 	reach("event " + string(e.Kind))
 	r.world.log("%s: %s %s (sequence %d, delivery %d) %v %s %v",
 		r.name, e.Kind, e.MessageID, e.SequenceNumber, e.DeliveryCount, e.Cause, e.Reason, e.Err)

@@ -11,8 +11,8 @@ const (
 	trafficTime = 40 * time.Second
 	// calmTime is when every fault has ended.
 	calmTime = 3 * time.Minute
-	// maxPoison stays below the number of failing messages that suggests a downstream outage, in
-	// which they would wait for a day.
+	// maxPoison makes it rare that failing messages suggest a downstream outage, in which they wait
+	// until the scenario gives up.
 	maxPoison = 2*breakerFailures - 1
 )
 

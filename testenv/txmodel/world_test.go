@@ -38,6 +38,9 @@ type world struct {
 	fleet     []*replica
 	admission admission.Config
 
+	// suspected is true once a replica has taken failing messages for a downstream outage.
+	suspected atomic.Bool
+
 	started      atomic.Int64
 	processes    sync.WaitGroup
 	requestQueue chan request

@@ -108,7 +108,7 @@ func (c *checker) checkStepKept(call history.Event, t trace) {
 		}
 
 		_, keptIn[v.event.Partition] = v.step(call.Key)
-		moved := v.Request.Claim.Released && keptIn[c.layout.inHistory(t.partition)]
+		moved := v.Request.Claim.Released && keptIn[c.final().inHistory(t.partition)]
 		if !keptIn[v.event.Partition] && !moved {
 			c.report("call forgotten", "event %d erases step %s of %v", v.event.Seq, call.Key, t.message)
 			return

@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"slices"
 	"time"
 
 	"github.com/orderworker/orderworker/testenv/history"
@@ -25,7 +26,7 @@ func (c *checker) checkOutgoing() {
 			c.report("sent without a commit", "%v sent %v, want %v", t.message, got, t.committed.answer)
 		case repeated && id != m.Key:
 			c.report("sent under two ids", "%v: %s and %s", t.message, id, m.Key)
-		case !repeated && senders[m.Key] != 0:
+		case !repeated && senders[m.Key] != 0 && !c.reusesID(t):
 			c.report("message id shared", "%v and #%d both send %s", t.message, senders[m.Key], m.Key)
 		case !repeated && ordered && t.number < latest[t.session]:
 			c.report("sent out of order", "%v after #%d", t.message, latest[t.session])
@@ -41,8 +42,16 @@ func (c *checker) checkOutgoing() {
 	}
 
 	for _, t := range c.traces {
-		if t.committed.sends && ids[t.number] == "" {
+		if t.committed.sends && ids[t.number] == "" && (!c.duplicateDetection || !c.reusesID(t)) {
 			c.report("never arrived", "the event of %v", t.message)
 		}
 	}
+}
+
+// reusesID reports whether a commit has the MessageIds of an earlier one, as documented for a key
+// that is used again in the default partition after its record has expired.
+func (c *checker) reusesID(t trace) bool {
+	return c.layout == defaultKey && c.recordsExpire && slices.ContainsFunc(c.copiesOf(t), func(other trace) bool {
+		return other.committed.sends && other.commits[0] < t.commits[0]
+	})
 }

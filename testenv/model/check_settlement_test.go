@@ -11,13 +11,18 @@ import (
 // checkSettlements finds each message's place in the serial order: its commit, or a state between
 // its send and its settlement that explains the outcome. In a session these places must ascend.
 func (c *checker) checkSettlements() {
-	reached := map[string]int{}
+	reached := map[string]int{} // an event, since a session can span partitions
 	for _, t := range c.traces {
 		if t.outcome == "" || t.outcome == failed {
 			continue
 		}
 
-		place := max(t.sentIn, reached[t.session])
+		states := c.states[t.partition]
+		place := t.sentIn
+		for place+1 < len(states) && states[place+1].since <= reached[t.session] {
+			place++
+		}
+
 		if len(t.commits) > 0 {
 			c.checkCommitted(t, place)
 			place = slices.Max(t.commits)
@@ -26,7 +31,7 @@ func (c *checker) checkSettlements() {
 		}
 
 		if t.session != "" {
-			reached[t.session] = place
+			reached[t.session] = max(reached[t.session], states[place].since)
 		}
 	}
 }
@@ -165,7 +170,7 @@ func (c *checker) migratedInDoubt(t trace) bool {
 	}
 	pending := slices.ContainsFunc(last.steps(), func(s storedStep) bool { return s.Result == "" })
 
-	return c.migration == newPartition && last.held() && (pending || len(last.steps()) == 0 && !c.onceOnly)
+	return c.migration.movesClaims() && last.held() && (pending || len(last.steps()) == 0 && !c.onceOnly)
 }
 
 // rerunnable reports whether the worker knows enough about a message's calls to run it again.

@@ -133,7 +133,7 @@ func (c *checker) replayCommit(e history.Event) {
 	position := len(c.states[partition])
 	before := c.states[partition][position-1]
 	after, author, recorded := c.applyWrites(before.documents, e)
-	if c.retired(e.Partition) {
+	if c.retired(e, partition) {
 		if !foreign(e) && !maps.Equal(after, before.documents) {
 			c.report("wrong partition", "event %d changes documents in %s after the migration", e.Seq, e.Partition)
 		}
@@ -146,6 +146,7 @@ func (c *checker) replayCommit(e history.Event) {
 		inbox:     maps.Clone(before.inbox),
 		claimed:   maps.Clone(before.claimed),
 		version:   before.version,
+		since:     e.Seq,
 	})
 	next := &c.states[partition][position]
 	c.replayRecords(e, next)
@@ -165,7 +166,7 @@ func (c *checker) replayCommit(e history.Event) {
 // partitionOf returns the partition that a transaction wrote to, unless it is one of the store's.
 func (c *checker) partitionOf(e history.Event) (int, bool) {
 	for partition := range c.partitions {
-		if e.Partition == c.layout.inHistory(partition) || e.Partition == c.initial().layout.inHistory(partition) {
+		if e.Partition == c.final().inHistory(partition) || e.Partition == c.initial().inHistory(partition) {
 			return partition, true
 		}
 	}
@@ -177,8 +178,8 @@ func (c *checker) partitionOf(e history.Event) (int, bool) {
 }
 
 // retired reports whether a migration has moved a partition's documents elsewhere.
-func (c *checker) retired(partition string) bool {
-	return c.migrated && partition != c.layout.inHistory(0) && partition != c.layout.inHistory(1)
+func (c *checker) retired(e history.Event, partition int) bool {
+	return c.migrated && c.migration.movesClaims() && e.Partition != c.final().inHistory(partition)
 }
 
 // checkCommit compares the transaction that led to a state with the model's result for its author.

@@ -19,7 +19,7 @@
 // The files fall into four groups:
 //
 //   - The specification: model, lines.
-//   - What a seed generates: scenario, program, message, focus, group, layout.
+//   - What a seed generates: scenario, program, message, focus, group, layout, perkey.
 //   - What runs it: world, replica, handler, reconcile, provider, client, operator, incident,
 //     migration, quiet.
 //   - What checks it: observation, stored, expiring, report, and a check file for each invariant.

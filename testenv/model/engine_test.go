@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"runtime/debug"
+	"strings"
 	"testing"
 	"testing/synctest"
 )
@@ -12,6 +13,7 @@ var (
 	firstSeed = flag.Uint64("seed", 1, "first seed to run")
 	seeds     = flag.Uint64("seeds", 450, "number of seeds to run; -short runs one in 30")
 	brief     = flag.Bool("brief", false, "print violations without the program and the history")
+	only      = flag.String("only", "", "run only the seeds whose scenario has this text, such as embedded:true")
 	histories = flag.String("histories", "", "directory for the histories of failed seeds (default: the temporary one)")
 )
 
@@ -23,6 +25,10 @@ func TestEngine_MatchesModel(t *testing.T) {
 	for i := range seedCount() {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if !strings.Contains(generate(seed).String(), *only) {
+				t.Skip("not selected by -only")
+			}
+
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { runSeed(t, seed) })
 		})

@@ -11,7 +11,10 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-const scheduleDelay = 20 * time.Second
+const (
+	scheduleDelay = 20 * time.Second
+	partName      = "line"
+)
 
 // handler turns the generated routes into handlers as a user would write them, with no precautions
 // against concurrency.
@@ -185,6 +188,9 @@ func (u *run) effects(a action, value int64) worker.Effects {
 	if a.create {
 		e.Documents = []worker.Document{{Type: "entry", Content: encode(plain)}}
 	}
+	if a.part {
+		e.Documents = append(e.Documents, worker.Document{Type: "entry", Name: partName, Content: encode(plain)})
+	}
 	if a.send {
 		event := worker.JSONMessage(destination, "event", plain)
 		event.SessionID = u.m.SessionID
@@ -193,7 +199,7 @@ func (u *run) effects(a action, value int64) worker.Effects {
 		}
 		e = e.Send(event)
 	}
-	if !a.withoutRecord || u.arrival.via == viaHTTP {
+	if !a.withoutRecord && !u.replica.world.embedded || u.arrival.via == viaHTTP {
 		e.Outcome = encode(plain)
 	}
 	if a.withoutRecord {

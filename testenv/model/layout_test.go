@@ -17,6 +17,7 @@ const (
 	hierarchicalKey keyLayout = "hierarchical"
 	computedKey     keyLayout = "computed"
 	idKey           keyLayout = "/id"
+	defaultKey      keyLayout = "default" // the message's key
 	// misspelledKey escapes a value that other services store verbatim. A migration corrects it.
 	misspelledKey keyLayout = "misspelled"
 )
@@ -38,33 +39,38 @@ func (k keyLayout) customer(partition int) any {
 }
 
 // stored returns the value by which documents name a partition.
-func (k keyLayout) stored(partition int) any {
-	if k == misspelledKey {
+func (s settings) stored(partition int) any {
+	switch s.layout {
+	case misspelledKey:
 		return fmt.Sprint("auth0~7C", partition)
+	case defaultKey:
+		return s.documentID(partition)
 	}
 
-	return k.customer(partition)
+	return s.layout.customer(partition)
 }
 
 func (k keyLayout) hasTenant() bool { return k == hierarchicalKey || k == computedKey }
 
 // place adds the partition key to a document.
-func (k keyLayout) place(d map[string]any, partition int) {
+func (s settings) place(d map[string]any, partition int) {
 	d["tenant"] = map[string]any{"id": tenant}
-	d["customer"] = k.stored(partition)
+	d["customer"] = s.stored(partition)
 }
 
 // inHistory returns a partition as the emulator's history names it.
-func (k keyLayout) inHistory(partition int) string {
-	if k.hasTenant() {
-		return string(encode([]any{tenant, k.customer(partition)}))
+func (s settings) inHistory(partition int) string {
+	if s.layout.hasTenant() {
+		return string(encode([]any{tenant, s.stored(partition)}))
 	}
 
-	return string(encode(k.stored(partition)))
+	return string(encode(s.stored(partition)))
 }
 
 func (k keyLayout) source() admission.PartitionSource {
 	switch k {
+	case defaultKey:
+		return admission.PartitionSource{}
 	case escapedKey, misspelledKey, idKey:
 		return admission.MustParsePartitionSource("property:customer")
 	case hierarchicalKey:

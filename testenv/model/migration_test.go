@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/admission"
 )
 
 // A migration changes where inbox records are, in the middle of the traffic.
@@ -18,19 +19,49 @@ const (
 	noMigration  migration = ""
 	newConsumer  migration = "consumer name"
 	newPartition migration = "partition source"
+	newKeySource migration = "key source"
+	leaveDefault migration = "from the default partition"
 )
 
 // settings are what only a migration may change.
 type settings struct {
-	layout   keyLayout
-	consumer string
+	layout      keyLayout
+	consumer    string
+	keyProperty bool // the key is the order property instead of the MessageId
 }
+
+// orderOf returns the order property of a message. It differs from every MessageId.
+func orderOf(key string) string { return "order-" + key }
+
+func (s settings) admission() admission.Config {
+	c := admission.Config{Partition: s.layout.source(), Consumer: s.consumer}
+	if s.keyProperty {
+		c.KeySource = admission.FromProperty("order")
+	}
+
+	return c
+}
+
+// movesClaims is true if a claim cannot be completed where it began.
+func (m migration) movesClaims() bool { return m == newPartition || m == leaveDefault }
 
 func (d dice) chooseMigration(s *scenario) {
 	s.migration = oneOf(d, newConsumer, newPartition)
 	if s.migration == newPartition {
 		s.layout = verbatimKey
 	}
+}
+
+// applyKeySourceMigration changes the key source instead of the consumer name in some scenarios.
+func (d dice) applyKeySourceMigration(s *scenario) {
+	if s.migration == newConsumer && d.percent(50) {
+		s.migration = newKeySource
+	}
+}
+
+// final returns the settings after any migration.
+func (f features) final() settings {
+	return settings{layout: f.layout, keyProperty: f.migration == newKeySource}
 }
 
 // initial returns the settings before any migration.
@@ -40,6 +71,8 @@ func (f features) initial() settings {
 		return settings{layout: f.layout, consumer: "former"}
 	case newPartition:
 		return settings{layout: misspelledKey}
+	case leaveDefault:
+		return settings{layout: defaultKey}
 	}
 
 	return settings{layout: f.layout}
@@ -52,14 +85,13 @@ func (w *world) migrate() {
 	w.account.Purge()
 
 	w.fleetMu.Lock()
-	former := w.settings
-	w.settings = settings{layout: w.layout}
+	w.settings = w.final()
 	tool := w.newReplica()
 	w.fleetMu.Unlock()
 
 	w.note(opMigrated, 0, string(w.migration))
-	if former.layout != w.layout {
-		w.copyDocuments(former.layout)
+	if w.migration == newPartition {
+		w.copyDocuments(w.initial())
 	}
 
 	for tool.recordMigration() != nil {
@@ -82,7 +114,7 @@ func (r *replica) recordMigration() error {
 }
 
 // copyDocuments copies the handlers' documents to their new partitions, and leaves the records.
-func (w *world) copyDocuments(from keyLayout) {
+func (w *world) copyDocuments(from settings) {
 	for _, stored := range w.account.Documents(database, container) {
 		partition := slices.Index([]string{from.inHistory(0), from.inHistory(1)}, stored.Partition)
 		shared := slices.Contains(accounts, stored.ID) || stored.ID == total || strings.HasPrefix(stored.ID, view)
@@ -92,7 +124,7 @@ func (w *world) copyDocuments(from keyLayout) {
 
 		var d map[string]any
 		require.NoError(w.t, json.Unmarshal([]byte(stored.Body), &d))
-		w.layout.place(d, partition)
+		w.final().place(d, partition)
 		require.NoError(w.t, w.account.Seed(database, container, string(encode(d))))
 	}
 }

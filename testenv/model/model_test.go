@@ -13,6 +13,7 @@ type state struct {
 	inbox     map[string]content // by identity
 	claimed   map[string]content // identities whose claim is neither completed nor released
 	version   int64              // the highest that the view has had, even if it is deleted now
+	since     int                // the event that led to it
 }
 
 // An outcome is how a message is settled: completed, or dead-lettered with this reason.
@@ -134,6 +135,9 @@ func (s state) handle(r route, m *message) result {
 
 	if a.create {
 		res.documents[m.entryID()] = written
+	}
+	if a.part {
+		res.documents[m.entryID()+partName] = written
 	}
 	res.answer = written
 	res.sends = a.send

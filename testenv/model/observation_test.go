@@ -63,7 +63,7 @@ func (w *world) observe() observation {
 }
 
 // translate restates the events in the model's terms: messages have their numbers, created
-// documents the model's names, and an expiry is a delete.
+// documents the model's names, an embedded record is a separate one, and an expiry is a delete.
 func (o observation) translate() {
 	entries := map[string]string{}
 	for i := range o.events {
@@ -83,7 +83,10 @@ func (o observation) translate() {
 		for _, w := range e.Writes {
 			s := decode(w)
 			if s.Type == "entry" {
-				entries[e.Partition+w.ID] = o.arrivals[s.By-1].entryID()
+				entries[e.Partition+w.ID] = o.arrivals[s.By-1].entryID() + s.Request.Part
+			}
+			if s.Type == "entry" && s.Request.Part == "" && len(inboxRecords(*e)) == 0 {
+				writes = append(writes, s.embeddedRecord(w.ID))
 			}
 			if id, isEntry := entries[e.Partition+w.ID]; isEntry {
 				w.ID = id

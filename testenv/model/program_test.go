@@ -90,6 +90,7 @@ type action struct {
 	verb          verb
 	writes        []write
 	create        bool
+	part          bool // creates a second document
 	send          bool
 	scheduled     bool // the outgoing message is due after scheduleDelay
 	withoutRecord bool
@@ -188,6 +189,9 @@ func (a action) String() string {
 	}
 	if a.create {
 		parts = append(parts, "create")
+	}
+	if a.part {
+		parts = append(parts, "with a part")
 	}
 	if a.send {
 		parts = append(parts, "send")

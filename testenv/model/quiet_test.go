@@ -32,7 +32,7 @@ func (w *world) passQuietDay() {
 			w.provider.forget(m)
 		}
 	}
-	for partition := range w.partitions {
+	for _, partition := range w.usedPartitions() {
 		w.store(partition, total, 0)
 	}
 

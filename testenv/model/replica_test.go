@@ -18,7 +18,6 @@ import (
 	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
-	"github.com/orderworker/orderworker/worker/admission"
 )
 
 const (
@@ -50,23 +49,25 @@ type replica struct {
 }
 
 // optIns are the features in which replicas may differ.
-type optIns struct{ lookFirst, groupCommit, deferral, claims bool }
+type optIns struct{ lookFirst, groupCommit, deferral, claims, inboxRecords bool }
 
 // newReplica returns a process that runs nothing yet. The caller holds fleetMu.
 func (w *world) newReplica() *replica {
 	w.started++
 	d := dice{rand.New(rand.NewPCG(w.seed, w.started))}
 	enabled := func(feature bool) bool { return feature && (!w.mixedOptIns || d.percent(50)) }
+	embeds := w.embedded && w.settings.layout == defaultKey
 
 	return &replica{
 		world:    w,
 		name:     fmt.Sprint("w", w.started),
 		settings: w.settings,
 		optIns: optIns{
-			lookFirst:   enabled(w.lookFirst),
-			groupCommit: enabled(w.groupCommit),
-			deferral:    enabled(w.deferral),
-			claims:      w.claims && (!w.claimsRollOut || enabled(true)),
+			lookFirst:    enabled(w.lookFirst),
+			groupCommit:  enabled(w.groupCommit),
+			deferral:     enabled(w.deferral),
+			claims:       w.claims && (!w.claimsRollOut || enabled(true)),
+			inboxRecords: !embeds || w.mixedOptIns && d.percent(50),
 		},
 		killed:   make(chan struct{}),
 		exited:   make(chan struct{}),
@@ -133,7 +134,7 @@ func (r *replica) openStore(ctx context.Context) (*cosmosstore.Store, error) {
 		Container:      container,
 		Transport:      r,
 		Partition:      r.layout.source(),
-		InboxRecords:   r.layout != idKey,
+		InboxRecords:   r.inboxRecords && r.layout != idKey,
 		RequestTimeout: requestTimeout,
 	}
 	if r.world.recordsExpire {
@@ -154,7 +155,7 @@ func (r *replica) config() worker.Config {
 		LockDuration:     lockDuration,
 		MaxDeliveryCount: f.maxDeliveries(),
 		Retry:            worker.RetryConfig{Attempts: 2, Spread: retrySpread, Defer: r.deferral},
-		Admission:        admission.Config{Partition: r.layout.source(), Consumer: r.consumer},
+		Admission:        r.admission(),
 	}
 
 	if f.migration != noMigration {

@@ -40,6 +40,7 @@ type features struct {
 	mixedOptIns              bool // each replica has some of lookFirst, deferral and groupCommit
 	claimsRollOut            bool // and only some have claims
 	backlog                  bool // the queue begins with many messages that are scheduled for much later
+	embedded                 bool // inbox records are in the first document; with mixedOptIns, in some replicas
 	migration                migration
 	operator                 bool // works through the dead letters at the end
 	quietDay, recordsExpire  bool // a day passes at the end, and then senders repeat messages
@@ -135,6 +136,8 @@ func generate(seed uint64) *scenario {
 	d.applyOnceOnly(s)
 	d.applyClaimsRollOut(s)
 	d.applyQuietDay(s)
+	d.applyKeySourceMigration(s)
+	d.applyDefaultPartition(s)
 
 	return s
 }

@@ -21,6 +21,7 @@ type stored struct {
 
 type storedRequest struct {
 	Key            string
+	Part           string
 	State          string
 	SequenceNumber int64
 	EnqueuedAt     time.Time
@@ -42,6 +43,11 @@ type receipt struct {
 
 func (r receipt) asRecord() history.Write {
 	return history.Write{ID: "receipt~part.sequence-", Body: encode(stored{Type: "inboxRecord", Request: r.Request})}
+}
+
+// embeddedRecord returns the inbox record in a first document as if it were a separate one.
+func (s stored) embeddedRecord(id string) history.Write {
+	return history.Write{ID: id + "~part.embedded", Body: encode(stored{Type: "inboxRecord", Request: s.Request})}
 }
 
 func decode(w history.Write) stored {

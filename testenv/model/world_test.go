@@ -100,7 +100,11 @@ func (w *world) populate() {
 		return
 	}
 
-	for partition := range w.partitions {
+	for _, partition := range w.usedPartitions() {
+		if w.settings.layout == defaultKey && w.migration != noMigration {
+			break // nothing is read
+		}
+
 		w.store(partition, total, 0)
 		w.store(partition, accounts[0], 0)
 		if w.viewExists {
@@ -207,6 +211,7 @@ func (w *world) send(planned *message) {
 	w.enqueue(servicebus.Message{
 		Properties: properties,
 		ApplicationProperties: servicebus.Map{
+			{Key: "order", Value: orderOf(m.key)},
 			{Key: "tenant", Value: tenant},
 			{Key: "customer", Value: w.layout.customer(m.partition)},
 		},
@@ -264,7 +269,7 @@ func (w *world) store(partition int, id string, ttl time.Duration) {
 		d["ttl"] = ttl.Seconds()
 	}
 
-	w.settings.layout.place(d, partition)
+	w.settings.place(d, partition)
 	require.NoError(w.t, w.account.Seed(database, container, string(encode(d))))
 }
 

@@ -10,7 +10,7 @@ import (
 
 // expected returns the model's result for a commit. It allows for the documented gap in isolation:
 // between its reread and the commit, a read-only document that expires may do so, or be written by
-// another service.
+// another service. Without separate inbox records, the gap is open for every read-only document.
 func (c *checker) expected(e history.Event, m *message, before state, after documents) result {
 	r := c.routes[m.route]
 
@@ -21,7 +21,10 @@ func (c *checker) expected(e history.Event, m *message, before state, after docu
 			unfenced = append(unfenced, id)
 			for _, v := range views {
 				v.documents = maps.Clone(v.documents)
-				v.documents[id] = old
+				v.documents[id] = decode(old).document
+				if len(old.Body) == 0 {
+					delete(v.documents, id)
+				}
 				views = append(views, v)
 			}
 		}
@@ -48,10 +51,10 @@ func (c *checker) expected(e history.Event, m *message, before state, after docu
 	return before.handle(r, m)
 }
 
-// overwrittenAfterReread returns the versions of an expiring document that were read after m's
+// overwrittenAfterReread returns the versions of an unprotected document that were read after m's
 // handler ran, and that only another service has replaced up to and including the commit.
-func (c *checker) overwrittenAfterReread(commit history.Event, m *message, id string) (versions []document) {
-	if !c.defaultTTL {
+func (c *checker) overwrittenAfterReread(commit history.Event, m *message, id string) (versions []history.Write) {
+	if !c.defaultTTL && !c.embedded {
 		return nil
 	}
 
@@ -70,8 +73,8 @@ func (c *checker) overwrittenAfterReread(commit history.Event, m *message, id st
 				continue
 			case !foreign(e):
 				versions = nil
-			case reread && len(current.Body) > 0:
-				versions = append(versions, decode(current).document)
+			case reread && (len(current.Body) > 0 || c.embedded):
+				versions = append(versions, current)
 			}
 			current = w
 			reread = false

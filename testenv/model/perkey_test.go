@@ -66,7 +66,7 @@ func (d dice) restrictEffects(s *scenario) {
 		}
 		if s.migration != noMigration {
 			r.reads = nil
-			r.rules = r.rules[len(r.rules)-1:]
+			r.rules = []rule{{always, action{verb: commit, send: s.outbox}}}
 		}
 
 		for j, rule := range r.rules {

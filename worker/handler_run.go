@@ -169,6 +169,13 @@ func (u *run) storeError() error {
 // storeFailed reports whether the finished run met a store outage.
 func (u *run) storeFailed() bool { return isStoreError(u.err) || u.storeError() != nil }
 
+// decided reports whether the finished run returned effects or a rejection that no failed store
+// call explains.
+func (u *run) decided() bool {
+	_, rejected := errors.AsType[*RejectError](u.err)
+	return (u.err == nil || rejected) && u.storeError() == nil
+}
+
 // checkUnread returns an error if the run changes a document that it tried and failed to read.
 func (u *run) checkUnread() error {
 	u.mu.Lock()

@@ -95,6 +95,7 @@ func (j *job) Status() consumer.Status {
 		Doubted:    r.downstreamInDoubt(),
 		Route:      t.route,
 		Runs:       t.runs,
+		Decided:    t.run != nil && t.run.decided(),
 		Claimed:    t.mustHold(),
 		Unanswered: t.raced && r.cause != CauseCommitted && t.writeMayLand(),
 	}

@@ -38,23 +38,6 @@ func (c *checker) completionBlockedUntil(t trace) (until time.Duration) {
 	return until
 }
 
-// probeBlockedUntil returns how long a message may wait for others that probe its dependency. One
-// probes at a time, and if it does not commit, it may first have to wait for a late write.
-func (c *checker) probeBlockedUntil(t trace) (until time.Duration) {
-	waits := func(t trace) bool { return t.failure() == unavailable || t.failure() == dependencyHangs }
-	if !waits(t) {
-		return 0
-	}
-
-	for _, other := range c.traces {
-		if waits(other) && other.via == viaQueue && len(other.commits) == 0 && other.settledAt < t.settledAt {
-			until = max(until, other.settledAt)
-		}
-	}
-
-	return until
-}
-
 // calm returns when the last fault and the last call that occupies a slot have ended.
 func (c *checker) calm() time.Duration {
 	calm := max(recoveryTime, c.incidentsEnd)
@@ -101,7 +84,7 @@ func (c *checker) checkLiveness() {
 			}
 		}
 
-		ready = max(ready, c.completionBlockedUntil(t), c.probeBlockedUntil(t))
+		ready = max(ready, c.completionBlockedUntil(t))
 		if c.healthy(t) && t.settledAt > ready+bound {
 			c.report("held up", "%v was ready at %v and settled at %v", t.message, ready, t.settledAt)
 		}

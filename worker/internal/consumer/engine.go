@@ -114,6 +114,9 @@ type Status struct {
 	Route string
 	// Runs counts the handler calls.
 	Runs int
+	// Decided is true if the latest run has returned effects or a rejection, whatever becomes of
+	// them.
+	Decided bool
 	// Claimed is true if giving up the delivery could leave the message in doubt.
 	Claimed bool
 	// Unanswered is true while a write without a response may still commit the message.

@@ -34,6 +34,8 @@ func (d *delivery) Handler(ctx context.Context, step func()) error {
 	step()
 	d.ran()
 	d.ran = nil
+
+	d.recordRun()
 	return nil
 }
 
@@ -51,6 +53,7 @@ func (d *delivery) Await(ctx context.Context, ready <-chan struct{}) error {
 
 // Sleep implements [Gate].
 func (d *delivery) Sleep(ctx context.Context, wait time.Duration) error {
+	d.c.waiting.EndProbe(d.sequence)
 	d.stepAside(ctx)
 
 	if !backoff.SleepUnless(ctx, d.c.stop, wait) {

@@ -32,14 +32,18 @@ func waiterOf(m *azservicebus.ReceivedMessage, note waitlist.Note) waitlist.Mess
 	return waitlist.Message{Note: note, ID: m.MessageID, Deliveries: m.DeliveryCount}
 }
 
-// recordPass tells the wait list what a pass revealed about its route and dependency. Duplicates
-// and ignored messages reveal nothing.
+// recordRun tells the wait list if a run got past the dependency that its message waited for. The
+// rest of the pass says nothing about that, and may take a minute.
+func (d *delivery) recordRun() {
+	if d.note.Dependency != "" && d.job.Status().Decided {
+		d.c.waiting.Succeeded(waitlist.Scope{Dependency: d.note.Dependency}, d.began)
+	}
+}
+
+// recordPass tells the wait list what a pass revealed about its route. Duplicates and ignored
+// messages reveal nothing.
 func (d *delivery) recordPass(s Status) {
 	waiting := d.c.waiting
-	if d.note.Dependency != "" && (s.Applied || s.Cause == policy.CauseRejected) {
-		waiting.Succeeded(waitlist.Scope{Dependency: d.note.Dependency}, d.began)
-	}
-
 	switch {
 	case s.Applied:
 		waiting.Succeeded(waitlist.Scope{Route: s.Route}, d.began)

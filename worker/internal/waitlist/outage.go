@@ -124,11 +124,8 @@ func (l *List) leaveLocked(e *entry) {
 		return
 	}
 
-	if e.probe {
-		g.probes = 0 // it no longer fails the same way, so try the next one soon
-	}
+	e.endProbe()
 	e.group = nil
-	e.probe = false
 	delete(g.members, e)
 	l.endIfEmptyLocked(g)
 }
@@ -269,6 +266,23 @@ func (l *List) probe(g *group) {
 
 	g.probes++
 	g.timer.Reset(l.probeWait(g))
+}
+
+// EndProbe lets another message probe, if this one is a probe whose run is over.
+func (l *List) EndProbe(sequence int64) {
+	l.mu.Lock()
+	defer l.unlock()
+
+	if e := l.entries[sequence]; e != nil {
+		e.endProbe()
+	}
+}
+
+func (e *entry) endProbe() {
+	if e.probe {
+		e.probe = false
+		e.group.probes = 0 // it no longer fails the same way, so try the next one soon
+	}
 }
 
 // nextProbe returns the message that probes next, or nil while one is running. Locked messages take

@@ -3,6 +3,7 @@ package worker_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,14 +17,21 @@ import (
 func TestStoreBreaker_SlowRunStallsNoOther(t *testing.T) {
 	t.Parallel()
 
-	for name, tt := range map[string]struct{ sessions, outage bool }{
-		"after a start":   {},
-		"in sessions":     {sessions: true},
-		"after an outage": {outage: true},
+	for name, tt := range map[string]struct{ sessions, outage, failedRead bool }{
+		"after a start":           {},
+		"in sessions":             {sessions: true},
+		"after an outage":         {outage: true},
+		"a rerun after a start":   {failedRead: true},
+		"a rerun in sessions":     {failedRead: true, sessions: true},
+		"a rerun after an outage": {failedRead: true, outage: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{RequiresSession: tt.sessions}, func(e *env) {
+				var failed atomic.Bool
 				e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+					if m.MessageID == "s0-0" && tt.failedRead && failed.CompareAndSwap(false, true) {
+						return worker.Effects{}, &worker.UnavailableError{Cause: errors.New("read: 503")}
+					}
 					if m.MessageID == "s0-0" {
 						return pausing(110*time.Second)(ctx, m)
 					}

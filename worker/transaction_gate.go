@@ -19,6 +19,10 @@ func (openGate) Store(_ context.Context, step func() breaker.Report) (breaker.Bl
 	return breaker.Neither, nil
 }
 
+func (g openGate) Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+	return g.Store(ctx, step)
+}
+
 func (openGate) Handler(_ context.Context, step func()) error {
 	step()
 	return nil
@@ -61,6 +65,13 @@ func (g requestGate) Await(ctx context.Context, ready <-chan struct{}) error {
 		ctx = g.caller
 	}
 	return g.openGate.Await(ctx, ready)
+}
+
+// A rerunGate is the gate for a store step that is a handler run.
+type rerunGate struct{ consumer.Gate }
+
+func (g rerunGate) Store(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+	return g.Rerun(ctx, step)
 }
 
 // await waits until ready receives.

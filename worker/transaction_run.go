@@ -19,7 +19,7 @@ func (t *transaction) claimAndRun(ctx context.Context, g consumer.Gate, pending 
 		switch {
 		case res != nil, t.stage.prepared():
 		case needsStore:
-			res = t.withStore(ctx, g, func(ctx context.Context) *result { return t.runHandler(ctx, pending) })
+			res = t.withStore(ctx, rerunGate{g}, func(ctx context.Context) *result { return t.runHandler(ctx, pending) })
 		default:
 			res = t.runHandler(ctx, pending)
 		}

@@ -44,7 +44,7 @@ type Breaker struct {
 	probes        int           // probes since the breaker opened
 	retryAt       time.Time     // end of the store's retry-after delay
 	limit         int           // in-flight limit during Ramp
-	active        int           // permits of this epoch in use
+	active        int           // permits of this epoch in use, except by slow runs
 	waiting       int           // commits that wait for a permit
 	misconfigured bool          // the incident needs an operator
 	since         time.Time     // when the incident began; zero without one

@@ -43,6 +43,33 @@ func TestBreaker_SlowRunsMakeRoom(t *testing.T) {
 	}
 }
 
+func TestBreaker_SlowRunLendsItsPermit(t *testing.T) {
+	for _, reopens := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b := New(Config{Capacity: 4, Failures: 1, InFlight: func(int64) bool { return true }, Notify: func(Change) {}})
+			b.state = Trial
+			held, _ := b.TryAcquire(1)
+			done := b.RunningWith(held)
+
+			time.Sleep(slowAfter / 2)
+			_, ok := b.TryAcquire(2)
+			require.False(t, ok)
+
+			time.Sleep(slowAfter)
+			lent, ok := b.TryAcquire(2)
+			require.True(t, ok)
+			_, ok = b.TryAcquire(3)
+			require.False(t, ok, "it is still a trial")
+
+			b.Report(lent, Report{Response: map[bool]Response{false: Wrote, true: Unavailable}[reopens]})
+			done()
+			b.Report(held, Report{})
+			require.Zero(t, b.active)
+			require.Zero(t, b.slow)
+		})
+	}
+}
+
 func TestBlame_Isolated(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for name, tt := range map[string]struct {

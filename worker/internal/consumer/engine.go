@@ -74,6 +74,9 @@ type Gate interface {
 	// blame says whether the circuit breaker, which sees all messages, attributes a failure to the
 	// store or the message.
 	Store(ctx context.Context, step func() breaker.Report) (breaker.Blame, error)
+	// Rerun is Store for a step that calls the handler, and so may be slow although the store is
+	// not.
+	Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error)
 	// Handler runs step, which calls the handler and may use the gate itself.
 	Handler(ctx context.Context, step func()) error
 	// Await waits until ready receives, and lets other messages run meanwhile.

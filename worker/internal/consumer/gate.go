@@ -71,9 +71,23 @@ func (d *delivery) stepAside(ctx context.Context) {
 	}
 }
 
-// Store implements [Gate]. It runs step once the circuit breaker permits it and the lock is long
-// enough.
+// Store implements [Gate].
 func (d *delivery) Store(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+	return d.withPermit(ctx, func(breaker.Permit) breaker.Report { return step() })
+}
+
+// Rerun implements [Gate].
+func (d *delivery) Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+	return d.withPermit(ctx, func(p breaker.Permit) breaker.Report {
+		done := d.c.breaker.RunningWith(p)
+		defer done()
+
+		return step()
+	})
+}
+
+// withPermit runs step once the circuit breaker permits it and the lock is long enough.
+func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) breaker.Report) (breaker.Blame, error) {
 	if d.ran != nil { // a slow claim is not a slow handler
 		d.ran()
 		defer func() { d.ran = d.c.breaker.Running() }()
@@ -93,7 +107,7 @@ func (d *delivery) Store(ctx context.Context, step func() breaker.Report) (break
 		return breaker.Neither, err
 	}
 
-	blame := d.c.breaker.Report(permit, step())
+	blame := d.c.breaker.Report(permit, step(permit))
 	if blame == breaker.Either {
 		d.rejected = true
 		return breaker.Store, nil // the job must not end as the message's fault

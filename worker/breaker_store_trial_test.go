@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/internal/fixture/simulation"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/reason"
@@ -99,5 +100,28 @@ func TestStoreBreaker_ManyRejectedWritesStayAnOutage(t *testing.T) {
 		time.Sleep(45 * time.Minute)
 		require.Contains(e, unreadyParts(w.Health()), "store")
 		require.Equal(e, 1, e.count(worker.EventBreakerOpened))
+	})
+}
+
+func TestStoreBreaker_RejectedWriteOnQuietQueueIsPoisonAfterADay(t *testing.T) {
+	simulation.Long(t)
+	t.Parallel()
+
+	bubble(t, servicebus.Queue{}, func(e *env) {
+		c := retryConfig(false)
+		e.store.OnCommit(rejectCommits("bad-0"))
+		e.enqueue("bad", 1)
+		w := e.start(c)
+		time.Sleep(12 * time.Hour)
+		e.stop(w)
+		w = e.start(c)
+
+		time.Sleep(12*time.Hour - time.Minute)
+		require.Empty(e, e.deadLetters())
+
+		time.Sleep(3 * time.Hour)
+		require.Len(e, e.deadLetters(), 1)
+		require.Equal(e, reason.NeverStorable, e.deadLetters()[0].DeadLetterReason)
+		require.True(e, w.Health().Ready)
 	})
 }

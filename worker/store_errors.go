@@ -74,7 +74,8 @@ type UncertainError struct {
 	Reason string
 	Detail string
 	// Refused is true if the store rejected this write but passes probes, so either may be at
-	// fault. The error counts as an [UnavailableError] until another message has been written.
+	// fault. The error counts as an [UnavailableError] until another message has been written or,
+	// if only a few messages fail, for a day.
 	Refused bool
 	Cause   error
 }

@@ -24,7 +24,8 @@ const (
 //   - UnstorableError: the message, which is dead-lettered immediately.
 //   - UncertainError: the message, which is dead-lettered on its last delivery.
 //   - UncertainError with Refused: the store, until it accepts another message. Then as above.
-//     If only a few messages are rejected, either of the two after rejectionTime.
+//     If only a few messages are rejected, either of the two after rejectionTime, and the
+//     consumer limits how long that lasts.
 //   - UnavailableError or an unclassified error: the store, until ownFailures and ownFailureTime
 //     are both reached. The message is then dead-lettered immediately, because any further delivery
 //     could be lost in transit.

@@ -108,11 +108,15 @@ func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) bre
 	}
 
 	blame := d.c.breaker.Report(permit, step(permit))
-	if blame == breaker.Either {
-		d.rejected = true
-		return breaker.Store, nil // the job must not end as the message's fault
+	switch {
+	case blame != breaker.Either:
+		return blame, nil
+	case d.note.OutOfPatience(): // on a quiet queue, no other message may ever decide it
+		return breaker.Message, nil
 	}
-	return blame, nil
+
+	d.rejected = true
+	return breaker.Store, nil // the job must not end as the message's fault
 }
 
 // permit waits for the circuit breaker without a slot. If the message can safely be abandoned, it

@@ -56,6 +56,11 @@ func (n Note) Encode() string {
 	return string(text)
 }
 
+// OutOfPatience reports whether the message has failed for longer than a suspected outage excuses.
+func (n Note) OutOfPatience() bool {
+	return !n.FirstFailure.IsZero() && time.Since(n.FirstFailure) >= Patience
+}
+
 // A Scope is the extent of an outage: a dependency if the handler named one, otherwise a route.
 type Scope struct {
 	Dependency string

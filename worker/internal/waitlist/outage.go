@@ -93,7 +93,7 @@ func (l *List) clearedLocked(e *entry) bool {
 	if e.Dependency != "" {
 		return success.After(e.LastFailure)
 	}
-	return success.After(e.FirstFailure) || time.Since(e.FirstFailure) >= Patience
+	return success.After(e.FirstFailure) || e.OutOfPatience()
 }
 
 func (l *List) groupLocked(s Scope) *group {

@@ -46,6 +46,10 @@ const (
 	EventPanicked EventKind = "panicked"
 	// EventRetried: the message is retried within the same delivery. Cause and Err are set.
 	EventRetried EventKind = "retried"
+	// EventDeliveriesLow: the message waits under its lock for a downstream outage, and has spent
+	// half its deliveries. It is emitted once per delivery. Detail says how many restarts the
+	// message survives.
+	EventDeliveriesLow EventKind = "deliveries_low"
 	// EventSent: outgoing messages were sent after the commit. Messages is set. EventUnsent: some
 	// failed with Err and are left to the relay.
 	EventSent   EventKind = "sent"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -110,6 +111,14 @@ func (j *job) Status() consumer.Status {
 }
 
 func (j *job) Retrying() { j.observe(j.event(EventRetried)) }
+
+func (j *job) Endangered(restarts int) {
+	e := j.event(EventDeliveriesLow)
+	e.Detail = fmt.Sprintf("Each restart costs this waiting message a delivery. It survives %d more, and then "+
+		"Service Bus dead-letters it as MaxDeliveryCountExceeded. Avoid restarts until the outage ends, or raise "+
+		"the entity's maximum delivery count together with WORKER_MAX_DELIVERY_COUNT.", restarts)
+	j.observe(e)
+}
 
 // Drop keeps only what events and the plan for the message need.
 func (j *job) Drop() {

@@ -28,9 +28,12 @@ func (e *DependencyError) Unwrap() error { return e.Err }
 //
 // Service Bus still applies its own limits. The message can expire, and a restart of the worker
 // that has it locked spends one of its deliveries. After the last, the tenth by default, Service
-// Bus dead-letters it as MaxDeliveryCountExceeded. With [RetryConfig.Defer] most waiting messages
-// are not locked, and in a session a restart spends nothing. A claim that the failure leaves in
-// doubt is dead-lettered too: see [ClaimConfig].
+// Bus dead-letters it as MaxDeliveryCountExceeded. [EventDeliveriesLow] warns of that from half
+// the deliveries on. To outlast more restarts, raise the entity's limit together with
+// [Config.MaxDeliveryCount], or set [RetryConfig.Defer], with which most waiting messages are not
+// locked. In a session a restart spends nothing.
+//
+// A claim that the failure leaves in doubt is dead-lettered too: see [ClaimConfig].
 //
 // Unavailable returns nil if err is nil.
 func Unavailable(dependency string, err error) error {

@@ -127,3 +127,49 @@ func TestOutage_RouteThatKeepsCommittingIsNotReported(t *testing.T) {
 		require.Equal(e, []string{"handler"}, unreadyParts(w.Health()))
 	})
 }
+
+func TestOutage_WarnsBeforeRestartsSpendAllDeliveries(t *testing.T) {
+	t.Parallel()
+
+	bubble(t, servicebus.Queue{}, func(e *env) {
+		e.failBadWith(errPayments)
+		e.enqueue("bad", 1)
+		for range 10 {
+			w := e.start(retryConfig(false))
+			time.Sleep(3 * time.Minute)
+			require.Empty(e, e.deadLetters())
+			e.stop(w)
+		}
+
+		warnings := e.seen(worker.EventDeliveriesLow)
+		require.Len(e, warnings, 6, "once per delivery")
+		require.EqualValues(e, 5, warnings[0].DeliveryCount)
+		require.Equal(e, "bad-0", warnings[0].MessageID)
+		require.Contains(e, warnings[0].Detail, "survives 5 more")
+		require.Contains(e, warnings[5].Detail, "survives 0 more")
+
+		time.Sleep(2 * time.Minute)
+		require.Equal(e, "MaxDeliveryCountExceeded", e.deadLetters()[0].DeadLetterReason)
+	})
+}
+
+func TestOutage_HigherDeliveryLimitOutlastsRestarts(t *testing.T) {
+	t.Parallel()
+
+	bubble(t, servicebus.Queue{MaxDeliveryCount: 100}, func(e *env) {
+		f := e.failBadWith(errPayments)
+		e.enqueue("bad", 1)
+		c := retryConfig(false)
+		c.MaxDeliveryCount = 100
+		for range 20 {
+			w := e.start(c)
+			time.Sleep(2 * time.Minute)
+			e.stop(w)
+		}
+
+		f.fixed.Store(true)
+		e.start(c)
+		e.awaitStored(time.Second, 1)
+		require.Zero(e, e.count(worker.EventDeliveriesLow))
+	})
+}

@@ -26,6 +26,7 @@ var logLines = map[EventKind]logLine{
 	EventDeadLettered:      {slog.LevelWarn, "message dead-lettered"},
 	EventAbandoned:         {slog.LevelWarn, "message abandoned"},
 	EventDeferred:          {slog.LevelWarn, "message deferred"},
+	EventDeliveriesLow:     {slog.LevelWarn, "further restarts may dead-letter a waiting message"},
 	EventRetriesWaiting:    {slog.LevelInfo, "messages are waiting for a retry"},
 	EventRetryScanFailed:   {slog.LevelWarn, "scan for deferred messages failed"},
 	EventNotSettled:        {slog.LevelWarn, "message left unsettled until its lock expires"},

@@ -36,6 +36,7 @@ type delivery struct {
 	rejected bool      // see [policy.Facts.Rejected]
 	recheck  bool      // see [Job.Recheck]
 	delayed  bool      // the delay before the next delivery has passed
+	warned   bool      // see [delivery.warnOfRestarts]
 }
 
 // newDelivery puts a message in flight. credit releases the credit against which it was received.

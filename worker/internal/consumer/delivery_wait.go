@@ -23,7 +23,10 @@ const (
 
 // wait waits under the lock until the note is due, and reports whether another pass is.
 func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
-	if action == policy.Retry && d.note.Blame != waitlist.Outage {
+	switch {
+	case d.note.Blame == waitlist.Outage:
+		d.warnOfRestarts()
+	case action == policy.Retry:
 		d.job.Retrying()
 	}
 
@@ -47,6 +50,14 @@ func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
 		return false
 	}
 	return d.admit(ctx)
+}
+
+// warnOfRestarts reports, once per delivery, that a few more restarts would dead-letter the message.
+func (d *delivery) warnOfRestarts() {
+	if restarts, few := d.c.config.Policy.RestartsLeft(d.message.DeliveryCount); few && !d.warned {
+		d.warned = true
+		d.job.Endangered(restarts)
+	}
 }
 
 // shouldDropBody reports whether the body is too large to keep for the coming wait. Fetching it

@@ -52,6 +52,8 @@ type Job interface {
 
 	// Retrying reports that the message waits for another pass.
 	Retrying()
+	// Endangered reports that the message waits for an outage, and survives only so many restarts.
+	Endangered(restarts int)
 	// Drop forgets the message's content for a long wait. The job must not be Claimed or Hung.
 	Drop()
 

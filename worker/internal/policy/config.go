@@ -49,6 +49,14 @@ func (c Config) ProbeRest(delivery uint32) time.Duration {
 	return c.delayAfter(spent)
 }
 
+// RestartsLeft returns how many more restarts a message survives that waits under its lock in the
+// given delivery, and whether an operator should be told. Service Bus counts every way of returning
+// it that the client offers, except closing a session.
+func (c Config) RestartsLeft(delivery uint32) (n int, few bool) {
+	few = !c.Sessions && delivery > 0 && (c.lowOnDeliveries(delivery) || !c.Spare(delivery))
+	return max(c.MaxDeliveries-int(delivery), 0), few
+}
+
 // lowOnDeliveries reports whether a message has spent so many deliveries that restarts endanger it.
 func (c Config) lowOnDeliveries(deliveries uint32) bool {
 	return deliveries > 2 && 2*int(deliveries) >= c.MaxDeliveries

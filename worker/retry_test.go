@@ -110,14 +110,16 @@ func TestRetry_FailuresDoNotDelayHealthyMessages(t *testing.T) {
 	}
 }
 
-func TestRetry_TenThousandPoisonMessages(t *testing.T) {
+// The flood is several times what the replicas may keep locked. Their limits are an eighth of the
+// defaults, so it stands for 10,000 messages.
+func TestRetry_FloodOfPoisonMessages(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
 
 	// Each delivery repeats the same cycle, so four keep the simulation affordable.
 	bubble(t, servicebus.Queue{MaxDeliveryCount: 4}, func(e *env) {
 		e.failBadWith(errNoTaxRate)
-		for i := range 2000 {
+		for i := range 250 {
 			e.enqueue(fmt.Sprint("bad", i), 5)
 			e.enqueue(fmt.Sprint("good", i), 1)
 		}
@@ -125,9 +127,11 @@ func TestRetry_TenThousandPoisonMessages(t *testing.T) {
 		var overfull atomic.Int64
 		c := retryConfig(true)
 		c.MaxDeliveryCount = 4
-		c.RateLimit = 200 // so the restart falls in the middle
+		c.Concurrency = 2
+		c.Retry.MaxLocked = 250
+		c.RateLimit = 25 // so the restart falls in the middle
 		c.Observer = worker.ObserverFunc(func(ev worker.Event) {
-			if ev.InFlight > 600 {
+			if ev.InFlight > 75 {
 				overfull.Store(int64(ev.InFlight))
 			}
 		})
@@ -138,7 +142,7 @@ func TestRetry_TenThousandPoisonMessages(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		e.stop(first)
 		e.start(c)
-		e.awaitStored(4*time.Minute, 2000)
+		e.awaitStored(4*time.Minute, 250)
 
 		for i := 0; !e.drained(); i++ {
 			require.Less(e, i, 30, "%+v", e.counts())
@@ -148,7 +152,7 @@ func TestRetry_TenThousandPoisonMessages(t *testing.T) {
 
 		require.Zero(e, overfull.Load(), "messages in memory")
 		dead := e.deadLetters()
-		require.Len(e, dead, 10_000)
+		require.Len(e, dead, 1250)
 		for _, m := range dead {
 			require.Contains(e, m.DeadLetterErrorDescription, "no tax rate")
 		}

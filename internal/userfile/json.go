@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -53,7 +54,7 @@ func lineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset],
 // nesting, quote malformed strings in its errors, and reject comments in a Windows code page.
 func blankExtensions(text []byte) {
 	var quoted stringTracker
-	last := 0 // last byte that is neither whitespace nor a comment
+	last, previous := 0, 0 // the last two bytes that are neither whitespace nor a comment
 
 	for i := range text {
 		if !quoted.consume(text[i]) {
@@ -66,13 +67,13 @@ func blankExtensions(text []byte) {
 				}
 				continue
 			case '}', ']':
-				if text[last] == ',' {
+				if text[last] == ',' && !strings.ContainsRune("[{,:", rune(text[previous])) { // it follows a value
 					text[last] = ' '
 				}
 			}
 		}
 
-		last = i
+		previous, last = last, i
 	}
 }
 

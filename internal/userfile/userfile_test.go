@@ -115,6 +115,20 @@ func TestJSON_NamesTheLine(t *testing.T) {
 	}
 }
 
+func TestJSON_RejectsCommaWithoutValue(t *testing.T) {
+	for _, file := range []string{
+		"[\n,]", "{\n,}", "[ /* a */\n, // b\n]", "[1,\n,]", "{\"a\":1,\n,}", "{\"a\":\n,}", "{\"a\":[\n,],}",
+		"[\n,1]", "\n,]", "[1]\n,",
+	} {
+		_, err := userfile.JSON(strings.NewReader(file))
+		require.ErrorContains(t, err, "line 2: ", "%q", file)
+	}
+
+	text, err := userfile.JSON(strings.NewReader(`[[],{},["[",],{"a":",",},]`))
+	require.NoError(t, err)
+	require.JSONEq(t, `[[],{},["["],{"a":","}]`, string(text))
+}
+
 func TestJSON_IgnoresTheTextOfComments(t *testing.T) {
 	for _, file := range []string{"// M\xfcller\n{}", "{/* M\xfcller */}", "{} // a\u2028b\n"} {
 		text, err := userfile.JSON(strings.NewReader(file))

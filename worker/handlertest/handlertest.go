@@ -5,6 +5,7 @@ package handlertest
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -27,12 +28,20 @@ type Scenario struct {
 // production. The container is partitioned on /pk unless adjust changes it.
 func New(t workertest.TB, c worker.Config, h worker.Handler, adjust ...func(*testenv.Options)) *Scenario {
 	t.Helper()
-	env := workertest.Start(t, adjust...)
+
+	var paths []string
+	notePaths := func(o *testenv.Options) {
+		paths = []string{o.PartitionKey}
+		if o.ContainerSpec != nil {
+			paths = o.ContainerSpec.PartitionKey
+		}
+	}
+	env := workertest.Start(t, append(slices.Clip(adjust), notePaths)...)
 	env.Services.Account.SetLag(cosmosdb.Lag{})
 
 	o := env.StoreOptions()
 	o.Partition = c.Admission.Partition
-	o.InboxRecords = true
+	o.InboxRecords = !slices.Contains(paths, "/id") // which leaves no room for them
 	store, err := cosmosstore.Open(t.Context(), o)
 	must(t, err)
 	t.Cleanup(func() { _ = store.Close() })

@@ -21,6 +21,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,7 +78,7 @@ func Start(t TB, adjust ...func(*testenv.Options)) *Env {
 
 	// azcosmos keeps caches for each endpoint, so no two environments share one.
 	e := &Env{Services: services, t: t, endpoint: "https://" + strings.ToLower(rand.Text()) + ".workertest/"}
-	e.byID = o.PartitionKey == "/id" || o.ContainerSpec != nil && o.ContainerSpec.PartitionKey[0] == "/id"
+	e.byID = o.PartitionKey == "/id" || o.ContainerSpec != nil && slices.Contains(o.ContainerSpec.PartitionKey, "/id")
 	e.expires = o.DefaultTTL > 0 || o.ContainerSpec != nil && o.ContainerSpec.DefaultTTL > 0
 	t.Cleanup(func() {
 		if err := services.Close(); err != nil {
@@ -145,7 +146,7 @@ func (e *Env) Work(c worker.Config, h worker.Handler, types ...string) {
 
 	o := e.StoreOptions(types...)
 	o.Partition = c.Admission.Partition
-	o.InboxRecords = e.expires || c.Claim.Lease > 0 || !o.Partition.IsKey()
+	o.InboxRecords = e.expires || c.Claim.Lease > 0 || !o.Partition.IsKey() && !e.byID
 
 	w, err := worker.New(c, e.Broker(), recordingStore{e.open(o), e.byID}, h)
 	if err != nil {

@@ -108,11 +108,12 @@ type Change struct {
 	// zero, a ttl member of Content or the container's default applies.
 	TTL time.Duration
 
-	bound         *binding
-	otherwise     Cause // the result of a false condition, or causeNone to retry
-	otherwiseCode string
-	senderTTL     bool
-	err           error // why [Doc.Save] has no Content
+	bound          *binding
+	emptyCondition bool  // If or Where was called without a predicate
+	otherwise      Cause // the result of a false condition, or causeNone to retry
+	otherwiseCode  string
+	senderTTL      bool
+	err            error // why [Doc.Save] has no Content
 }
 
 // MaxPatchOperations is the Cosmos DB limit on operations per patch.

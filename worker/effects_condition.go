@@ -12,8 +12,11 @@ import (
 
 // If makes a patch conditional on a constant predicate that begins with "from c where ", such as
 // "from c where c.status = 'NEW'". Use [Change.Where] for values that come from a message.
+//
+// With an empty predicate, the message is dead-lettered as InvalidEffects.
 func (c Change) If(predicate string) Change {
 	c.Condition = predicate
+	c.emptyCondition = isEmptyPredicate(predicate)
 	c.bound = nil
 	return c
 }
@@ -29,6 +32,7 @@ func (c Change) If(predicate string) Change {
 // Negate a comparison with parentheses, as in NOT (c.status = @1). Without them, Cosmos DB negates
 // only c.status, so the message is dead-lettered as InvalidEffects.
 func (c Change) Where(predicate string, args ...any) Change {
+	c.emptyCondition = isEmptyPredicate(predicate)
 	if !hasConditionPrefix(predicate) {
 		predicate = sqltext.ConditionPrefix + predicate
 	}
@@ -90,6 +94,12 @@ func literal(value any) (string, error) {
 func hasConditionPrefix(predicate string) bool {
 	const n = len(sqltext.ConditionPrefix)
 	return len(predicate) > n && strings.EqualFold(predicate[:n], sqltext.ConditionPrefix)
+}
+
+// isEmptyPredicate reports whether a condition has only white space, apart from its prefix.
+func isEmptyPredicate(condition string) bool {
+	text := strings.TrimSpace(condition)
+	return text == "" || strings.EqualFold(text, strings.TrimSpace(sqltext.ConditionPrefix))
 }
 
 // checkCondition validates a patch condition.

@@ -104,3 +104,28 @@ func FuzzWhere_ParameterStaysText(f *testing.F) {
 		})
 	})
 }
+
+func TestCondition_EmptyPredicateIsInvalid(t *testing.T) {
+	t.Parallel()
+
+	patch := worker.Patch("a", worker.Set("/n", 2))
+	onBothStores(t, func(b *bank, s worker.Store) {
+		b.commitTo(s, "seed", returning(worker.Apply(setBalance("a", 1)), nil))
+
+		for _, predicate := range []string{"", " ", "\t\n", "from c where ", "FROM c WHERE  "} {
+			for _, change := range []worker.Change{
+				patch.If(predicate), patch.Where(predicate), patch.Where("c.n = 0").If(predicate),
+				patch.If(predicate).OrIgnore("X"), setBalance("a", 2).If(predicate), worker.Delete("a", "").If(predicate),
+			} {
+				r := b.processIn(s, "1", returning(worker.Apply(change), nil))
+				require.Equal(b, reason.InvalidEffects, r.Reason, "%q", predicate)
+				require.Contains(b, r.Detail, "has an empty condition", "%q", predicate)
+			}
+		}
+
+		r := b.processIn(s, "1", returning(worker.Apply(patch.Where("/* c.n = 0 */")), nil))
+		require.Equal(b, reason.InvalidEffects, r.Reason, r.Detail)
+
+		b.commitTo(s, "1", returning(worker.Apply(patch.If("").Where("c.n = 1")), nil))
+	})
+}

@@ -79,6 +79,9 @@ func checkChange(c Change, withoutRecord bool) error {
 	if c.err != nil {
 		return fmt.Errorf("cannot be saved: %w", c.err)
 	}
+	if c.emptyCondition {
+		return errors.New("has an empty condition. Pass a predicate to If or Where, or omit the call")
+	}
 	if c.otherwise != causeNone && c.Kind != ChangeInsert && c.Condition == "" {
 		return errors.New("has OrReject or OrIgnore without a condition. Use Insert, or a patch with Where")
 	}

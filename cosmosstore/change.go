@@ -93,7 +93,7 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 		members[storable.MemberTTL] = encoded(int64(p.TTL.Seconds()))
 	}
 
-	p.body = members.encode()
+	p.body = members.encodeLike(p.Content)
 	return nil
 }
 
@@ -107,7 +107,7 @@ func (d document) dropZero(path []string) {
 
 	if inner := valueOf[document](d[name]); inner != nil && len(path) > 1 {
 		inner.dropZero(path[1:])
-		d[name] = inner.encode()
+		d[name] = inner.encodeLike(d[name])
 	}
 }
 

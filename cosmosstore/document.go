@@ -57,7 +57,7 @@ func place(members document, path []string, value any) bool {
 	}
 
 	fits := (!exists || old[0] == '{') && place(inner, path[1:], value)
-	members[path[0]] = inner.encode()
+	members[path[0]] = inner.encodeLike(old)
 	return fits
 }
 
@@ -86,12 +86,13 @@ func timeText(t time.Time) string {
 }
 
 // state returns the document as a handler reads it, with exact numbers and no system members.
-func (d document) state() []byte {
+// body is the text that d was decoded from.
+func (d document) state(body []byte) []byte {
 	own := d.own()
 	if content := d.content(); content != nil {
 		own[stringOf(d[storable.MemberType])] = content
 	}
-	return d.restored(own.encode())
+	return d.restored(own.encodeLike(body))
 }
 
 // ttl returns the document's own time to live: zero if it has none, negative if it never expires.

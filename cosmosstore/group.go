@@ -146,7 +146,7 @@ func (g *group) overwrite(pending *worker.Read, o planned, attempt string) bool 
 	}
 
 	written := valueOf[document](o.body)
-	pending.State = worker.State{Content: written.state(), ETag: `"pending-` + attempt + `"`}
+	pending.State = worker.State{Content: written.state(o.body), ETag: `"pending-` + attempt + `"`}
 
 	l := g.conn.layout
 	if ttl := cmp.Or(written.ttl(), l.defaultLifetime()); ttl > 0 && l.defaultTTL != nil {

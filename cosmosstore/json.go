@@ -1,6 +1,7 @@
 package cosmosstore
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -9,16 +10,21 @@ import (
 	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
-// encode returns the document as compact JSON with sorted members and no HTML escaping. It runs for
-// every write, so it avoids reflection and the slow compaction of encoding/json.
-func (d document) encode() []byte {
+// encode returns a document that the store made, with sorted members.
+func (d document) encode() []byte { return d.encodeLike(nil) }
+
+// encodeLike returns the document as compact JSON without HTML escaping. The members of original
+// keep their order, because some readers need a type discriminator first. Others follow, sorted.
+//
+// It runs for every write, so it avoids reflection and the slow compaction of encoding/json.
+func (d document) encodeLike(original []byte) []byte {
 	size := len("{}")
 	for name, value := range d {
 		size += len(name) + len(value) + len(`"":,`)
 	}
 
 	text := append(make(jsontext.Value, 0, size), '{')
-	for i, name := range slices.Sorted(maps.Keys(d)) {
+	for i, name := range d.namesLike(original) {
 		if i > 0 {
 			text = append(text, ',')
 		}
@@ -34,6 +40,29 @@ func (d document) encode() []byte {
 
 	_ = text.Compact() // each member is valid JSON
 	return text
+}
+
+// namesLike returns the document's names in the order of [document.encodeLike].
+func (d document) namesLike(original []byte) []string {
+	if len(original) == 0 {
+		return slices.Sorted(maps.Keys(d))
+	}
+
+	names := make([]string, 0, len(d))
+	rest := maps.Clone(d)
+
+	dec := jsontext.NewDecoder(bytes.NewBuffer(original),
+		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	for _, err := dec.ReadToken(); err == nil && dec.PeekKind() == '"'; err = dec.SkipValue() {
+		token, _ := dec.ReadToken() // after an error, SkipValue fails too
+		name := token.String()
+		if _, ok := rest[name]; ok {
+			names = append(names, name)
+			delete(rest, name)
+		}
+	}
+
+	return append(names, slices.Sorted(maps.Keys(rest))...)
 }
 
 // valueOf decodes raw. It returns the zero value if raw is absent or has another type.

@@ -27,11 +27,18 @@ func TestMembers_RoundTrip(t *testing.T) {
 	}
 }
 
+func TestMembers_KeepOrderOfOriginal(t *testing.T) {
+	d := valueOf[document]([]byte(`{"a":1,"b":2,"y":3,"z":4}`))
+	original := `{"z":{"b":"a"}, "gone":["a"], "\u0079":0, "z":0}`
+	require.Equal(t, `{"z":4,"y":3,"a":1,"b":2}`, string(d.encodeLike([]byte(original))))
+}
+
 func FuzzMembers(f *testing.F) {
 	f.Add([]byte(`{"a":{"b":[1,2.50,"x<&>"]},"a":null,"":true}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if d := valueOf[document](text); d != nil {
 			require.Equal(t, d, valueOf[document](d.encode()))
+			require.Equal(t, d, valueOf[document](d.encodeLike(text)))
 		}
 	})
 }

@@ -102,7 +102,7 @@ func (l lookup) queryPages(
 				continue
 			}
 
-			state := worker.State{Content: d.state(), ETag: d.etag()}
+			state := worker.State{Content: d.state(item), ETag: d.etag()}
 			found = append(found, worker.Read{ID: stringOf(d[storable.MemberID]), State: state})
 			size += len(item)
 		}

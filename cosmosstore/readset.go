@@ -186,7 +186,7 @@ func (k *committer) snapshot() *worker.Snapshot {
 		case !ok, result.ETag == "", k.conn.layout.defaultLifetime() > 0:
 			continue
 		case o.Content != nil:
-			read.Content = valueOf[document](o.body).state()
+			read.Content = valueOf[document](o.body).state(o.body)
 		case o.Kind != worker.ChangePatch || len(o.Operations) > 0:
 			continue
 		}
@@ -210,7 +210,7 @@ func (l layout) stateOf(found readResult) worker.State {
 		return worker.State{}
 	}
 
-	state := worker.State{Content: found.state(), ETag: found.etag()}
+	state := worker.State{Content: found.state(found.body), ETag: found.etag()}
 	ttl := found.ttl()
 	if ttl == 0 {
 		ttl = l.defaultLifetime()

@@ -129,7 +129,7 @@ func (k *committer) planReceipt() {
 	default:
 		members := valueOf[document](o.body)
 		members[memberReceipt] = encoded(k.receipt)
-		o.body = members.encode()
+		o.body = members.encodeLike(o.body)
 	}
 }
 

@@ -114,7 +114,7 @@ func (k *committer) planRecord() error {
 		i := slices.IndexFunc(k.plan.operations, func(o planned) bool { return o.ID == change.ID && o.Content != nil })
 		members := valueOf[document](k.plan.operations[i].body)
 		members.keepRecord(read.Content)
-		k.plan.operations[i].body = members.encode()
+		k.plan.operations[i].body = members.encodeLike(k.plan.operations[i].body)
 	case vacant:
 		ttl := l.inboxRecordTTL
 		if !read.ExpiresAt.IsZero() { // the record would have expired with its document

@@ -38,6 +38,23 @@ func ExampleLoad() {
 	// Output: {"available":6,"shelf":"B4"}
 }
 
+func ExampleUndeclared() {
+	type Line struct {
+		worker.Undeclared
+		SKU string `json:"sku"`
+	}
+
+	m := worker.Message{Reader: fixedDocument(`{"lines":[{"sku":"tv","price":900},{"sku":"cable","price":5}]}`)}
+	order, err := worker.Load[struct{ Lines []Line }](context.Background(), m, "order")
+	if err != nil {
+		panic(err)
+	}
+
+	order.Value.Lines = append(order.Value.Lines[1:], Line{SKU: "radio"})
+	fmt.Println(string(order.Save().Content))
+	// Output: {"lines":[{"sku":"cable","price":5},{"sku":"radio"}]}
+}
+
 func ExampleUse() {
 	announce := func(name string) worker.Middleware {
 		return func(next worker.Handler) worker.Handler {

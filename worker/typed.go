@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -76,33 +77,44 @@ func Load[T any](ctx context.Context, m Message, id string) (*Doc[T], error) {
 // unless the value that contains them is removed. A member that is null or missing stays so while
 // its field is zero.
 //
-// Undeclared members follow the pointer that was loaded, to any field, map or slice of Value.
-// A copy does not take them along. Assigning a struct value or a new pointer to a field or map key
-// edits the object there, which keeps its undeclared members unless its pointer is saved elsewhere.
+// Embed [Undeclared] in a struct that is kept in slices or maps, and its undeclared members go
+// wherever the value is copied. Otherwise they follow the pointer that was loaded, to any field,
+// map or slice of Value, and a copy does not take them along. Assigning a struct value or a new
+// pointer to a field or map key then edits the object there, which keeps its undeclared members
+// unless its pointer is saved elsewhere.
 //
-// Declare an array with undeclared members as []*Line. A slice of values such as []Line does not
-// show which element is which, and can only be appended to or emptied. The message fails with
-// [reason.InvalidEffects], and nothing is stored, if:
+// Save does not guess which object is which. The message fails with [reason.InvalidEffects], and
+// nothing is stored, if:
 //
-//   - a slice of values with undeclared members is changed in any other way;
-//   - a pointer with undeclared members is removed while a new one, perhaps its copy, is added to
-//     the same slice. Use [Patch] to replace an element;
+//   - a slice of values such as []Line has undeclared members, Line does not embed Undeclared, and
+//     the slice is changed other than by appending to it or emptying it;
+//   - an object with undeclared members is removed while a new one of its type, perhaps its copy,
+//     is added anywhere in Value, and the type does not embed Undeclared;
 //   - a pointer moves into, out of or within a type with its own JSON methods, and it or the
 //     pointer that it displaces has undeclared members;
 //   - Value cannot be encoded.
 func (d *Doc[T]) Save() Change {
-	content, err := d.encode()
+	content, err := cmp.Or(d.source, &jsonmerge.Source{}).Merge(&d.Value)
 	change := Upsert(d.id, content) // the read makes it conditional
 	change.err = err
 	return change
 }
 
-func (d *Doc[T]) encode() ([]byte, error) {
-	if d.source == nil {
-		return json.Marshal(&d.Value)
-	}
-	return d.source.Merge(&d.Value)
-}
+// Undeclared makes a struct carry the stored members that it does not declare, as if they were one
+// of its fields. Embed it in the types that a [Doc] keeps in slices and maps:
+//
+//	type Line struct {
+//		worker.Undeclared
+//		SKU string `json:"sku"`
+//		Qty int    `json:"qty"`
+//	}
+//
+// [Load] sets it, and [Doc.Save] writes the members wherever the value or a copy of it is, even in
+// another document. A new Line{...} has none, and assigning Undeclared{} to the field drops them.
+//
+// It adds nothing to the struct's JSON, and makes the struct incomparable. It has no effect on the
+// document's own type, or on a value that is loaded inside a type with its own JSON methods.
+type Undeclared jsonmerge.Mark
 
 // JSONMessage returns a message to a queue or topic, with body encoded as JSON. The subject is also
 // its Name; set another Name to send a subject twice in one run. An encoding error fails the

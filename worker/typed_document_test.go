@@ -126,3 +126,59 @@ func TestChange_RejectsInvalidTTLByName(t *testing.T) {
 		}
 	})
 }
+
+func TestSave_KeepsOrderOfMembers(t *testing.T) {
+	t.Parallel()
+
+	const members = `{"kind":"card","#":9007199254740993,"method":{"kind":"card","brand":"visa"},"balance":`
+	type wallet struct{ Balance int }
+
+	onBothStores(t, func(b *bank, s worker.Store) {
+		for i, h := range []worker.HandlerFunc{
+			returning(worker.Apply(worker.Upsert("a", []byte(members+`0}`))), nil),
+			saving("a", func(w *wallet) { w.Balance++ }),
+			saving("a", func(w *wallet) { w.Balance++ }),
+		} {
+			b.commitTo(s, strconv.Itoa(i), h)
+
+			state, err := s.Read(b.Context(), "p", "a")
+			require.NoError(b, err)
+			require.Contains(b, string(state.Content), members+strconv.Itoa(i))
+		}
+	})
+}
+
+func TestSave_NeverLosesMembersOfCopy(t *testing.T) {
+	t.Parallel()
+
+	type plain struct{ Qty int }
+	type line struct {
+		worker.Undeclared
+		Qty int
+	}
+	const stored = `{"Lines":[{"Qty":1,"price":900},{"Qty":1,"price":5}]}`
+
+	onBothStores(t, func(b *bank, s worker.Store) {
+		b.commitTo(s, "seed", returning(worker.Apply(worker.Upsert("a", []byte(stored))), nil))
+
+		for _, h := range []worker.HandlerFunc{
+			saving("a", func(o *struct{ Lines []plain }) { o.Lines[0].Qty++ }),
+			saving("a", func(o *struct{ Lines, Shipped []plain }) { o.Shipped, o.Lines = o.Lines, nil }),
+			saving("a", func(o *struct{ Lines []*plain }) { o.Lines[0] = new(*o.Lines[0]) }),
+		} {
+			r := b.processIn(s, "1", h)
+			require.Equal(b, reason.InvalidEffects, r.Reason)
+			require.Contains(b, r.Detail, "Embed worker.Undeclared")
+			require.Contains(b, r.Detail, "use Patch")
+		}
+
+		b.commitTo(s, "1", saving("a", func(o *struct{ Lines []line }) {
+			o.Lines[1].Qty++
+			o.Lines = append(o.Lines[1:], line{Qty: 1})
+		}))
+
+		state, err := s.Read(b.Context(), "p", "a")
+		require.NoError(b, err)
+		require.Contains(b, string(state.Content), `"Lines":[{"Qty":2,"price":5},{"Qty":1}]`)
+	})
+}

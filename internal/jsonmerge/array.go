@@ -6,21 +6,18 @@ import (
 	"slices"
 )
 
-var (
-	errNoIdentity = errors.New("the array has members that the Go type does not declare, and Save cannot tell which " +
-		"element they belong to now. Use a slice of pointers, such as []*Line, outside any type with its own " +
-		"JSON methods; or declare the members; or use Patch")
-	errReplaced = errors.New("an element with members that the Go type does not declare was removed and a new one " +
-		"was added, which may be its copy. Edit the element through the loaded pointer, or replace it with Patch")
-)
+var errNoIdentity = errors.New("the array has members that the Go type does not declare, and Save cannot tell which " +
+	"element they belong to now. Embed worker.Undeclared in the element's struct or use a slice of pointers, " +
+	"outside any type with its own JSON methods; or declare the members; or use Patch")
 
 // linesUp reports whether each stored element was decoded into one element. A custom unmarshaler
 // or a Go array can change their number.
 func linesUp(stored, before *node) bool { return len(stored.elements()) == len(before.elements()) }
 
-// mergeArray has one rule: a saved element is a loaded one if it is the same pointer, or if the
+// mergeArray has one rule: a saved element is a loaded one if it has the same identity, or if the
 // array was only appended to. Content proves nothing, because an edit such as renumbering can make
-// an element equal to any other.
+// an element equal to any other. Nor does position: editing a slice's value leaves the same memory
+// as replacing it.
 func (m merger) mergeArray(stored, before, after *node) ([]byte, error) {
 	var loaded []origin
 	if linesUp(stored, before) {
@@ -39,13 +36,15 @@ func (m merger) mergeArray(stored, before, after *node) ([]byte, error) {
 		if appended && i < len(loaded) {
 			origins[i] = loaded[i]
 		}
-		known := origins[i].stored != nil && linesUp(stored, before)
-		unknown = unknown || !known && string(element.text) != "null"
+		if known := origins[i].stored != nil && linesUp(stored, before); !known && string(element.text) != "null" {
+			unknown = true
+			m.noteNew(element)
+		}
 	}
 
 	if unknown && (!appended || !linesUp(stored, before)) {
-		if err := m.checkMissing(stored, before); err != nil {
-			return nil, err
+		if needsPosition(stored, before) {
+			return nil, errNoIdentity
 		}
 		borrowNotation(origins, loaded, after.children)
 	}
@@ -61,20 +60,16 @@ func (m merger) mergeArray(stored, before, after *node) ([]byte, error) {
 	return encodeArray(elements), nil
 }
 
-// checkMissing fails if an element with undeclared members was not recognised among the saved ones.
-// It may be one of the unknown elements, and a guess would drop its members or misplace them.
-func (m merger) checkMissing(stored, before *node) error {
-	pairs := counterparts(stored, before)
-	for _, element := range stored.elements() {
-		switch decoded := pairs[element]; {
-		case !hasUndeclared(element, decoded):
-		case decoded == nil || decoded.pointer == nil:
-			return errNoIdentity
-		case !m.saved[decoded.pointer]:
-			return errReplaced
+// needsPosition reports whether stored has undeclared members that no pointer inside it accounts
+// for. Only their position could say where they belong.
+func needsPosition(stored, before *node) bool {
+	for child, decoded := range counterparts(stored, before) {
+		followed := decoded != nil && decoded.pointer != nil
+		if stored.isObject() && decoded == nil || !followed && needsPosition(child, decoded) {
+			return true
 		}
 	}
-	return nil
+	return false
 }
 
 // borrowNotation gives unknown elements the origin of a similar one that has no identity either,
@@ -82,13 +77,14 @@ func (m merger) checkMissing(stored, before *node) error {
 // literals.
 func borrowNotation(origins, loaded []origin, after []*node) {
 	equal := map[string][]int{}
+	taken := make([]bool, len(loaded))
 	for i, o := range loaded {
-		if o.before.pointer == nil {
+		taken[i] = o.before.pointer != nil || hasUndeclared(o.stored, o.before)
+		if !taken[i] {
 			equal[string(o.before.text)] = append(equal[string(o.before.text)], i)
 		}
 	}
 
-	taken := make([]bool, len(loaded))
 	for i, element := range after {
 		if from := equal[string(element.text)]; len(from) > 0 && origins[i].stored == nil {
 			origins[i] = loaded[from[0]]
@@ -98,7 +94,7 @@ func borrowNotation(origins, loaded []origin, after []*node) {
 	}
 
 	for i, o := range loaded[:min(len(loaded), len(after))] {
-		if origins[i].stored == nil && !taken[i] && o.before.pointer == nil && shareMember(o.before, after[i]) {
+		if origins[i].stored == nil && !taken[i] && shareMember(o.before, after[i]) {
 			origins[i] = o
 		}
 	}

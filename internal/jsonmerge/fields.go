@@ -17,17 +17,25 @@ type field struct {
 	tagged bool
 }
 
-// A schema caches the fields of struct types.
-type schema map[reflect.Type][]field
+// A schema caches the layouts of struct types.
+type schema map[reflect.Type]layout
+
+type layout struct {
+	fields []field
+	mark   []int // the index of the Mark, or nil
+}
 
 // fields returns a struct's fields by the rules that [json.Marshal] documents.
-func (s schema) fields(t reflect.Type) []field {
-	if fields, ok := s[t]; ok {
-		return fields
+func (s schema) fields(t reflect.Type) []field { return s.layout(t).fields }
+
+func (s schema) layout(t reflect.Type) layout {
+	if l, ok := s[t]; ok {
+		return l
 	}
 
 	all := candidates(t, nil, nil)
-	s[t] = slices.DeleteFunc(slices.Clone(all), func(f field) bool { return slices.ContainsFunc(all, f.hiddenBy) })
+	fields := slices.DeleteFunc(slices.Clone(all), func(f field) bool { return slices.ContainsFunc(all, f.hiddenBy) })
+	s[t] = layout{fields, markIndex(t)}
 	return s[t]
 }
 

@@ -84,8 +84,21 @@ func (s schema) encode(v reflect.Value) (*node, error) {
 // the values inside it.
 func (s schema) describe(n *node, v reflect.Value) {
 	v = indirect(v)
-	if !n.isObject() && !n.isArray() || !v.IsValid() || isOpaque(v.Type()) {
+	if !v.IsValid() {
 		return
+	}
+
+	n.marked = s.markField(v).IsValid()
+	switch {
+	case isOpaque(v.Type()):
+		s.classifyOpaque(n, v)
+		return
+	case !n.isObject() && !n.isArray():
+		return
+	case v.Kind() == reflect.Array: // it may be shorter than the stored one
+		s.classifyOpaque(n, v)
+	default:
+		n.classes = []class{{v.Type(), n.marked}}
 	}
 
 	switch v.Kind() {
@@ -98,7 +111,7 @@ func (s schema) describe(n *node, v reflect.Value) {
 		}
 	case reflect.Slice, reflect.Array:
 		for i, element := range n.children {
-			element.pointer = identity(v.Index(i))
+			element.pointer = s.identity(v.Index(i))
 			s.describe(element, v.Index(i))
 		}
 	}
@@ -107,7 +120,7 @@ func (s schema) describe(n *node, v reflect.Value) {
 // describeMember describes a field or map entry. A scalar has no members that could follow it.
 func (s schema) describeMember(n *node, v reflect.Value) {
 	if n.isObject() || n.isArray() {
-		n.pointer = identity(v)
+		n.pointer = s.identity(v)
 		s.describe(n, v)
 	}
 }
@@ -131,7 +144,7 @@ func (s schema) describeStruct(n *node, v reflect.Value) {
 
 		member.name = f.name
 		member.omitted = true
-		member.pointer = identity(value)
+		member.pointer = s.identity(value)
 		n.children = append(n.children, member)
 	}
 }
@@ -143,9 +156,13 @@ func indirect(v reflect.Value) reflect.Value {
 	return v
 }
 
-// identity returns the last pointer that leads from v to its value. It returns nil if there is
-// none, or if other variables may share the address.
-func identity(v reflect.Value) any {
+// identity returns the pointer in the value's Mark, or else the last pointer that leads from v to
+// the value. It returns nil if there is none, or if other variables may share the address.
+func (s schema) identity(v reflect.Value) any {
+	if mark := s.markOf(indirect(v)); mark != nil {
+		return mark
+	}
+
 	var pointer any
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		v = v.Elem()

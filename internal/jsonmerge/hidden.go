@@ -36,7 +36,7 @@ func (s schema) references(document reflect.Value) []reference {
 
 	var walk func(v reflect.Value, at reference, depth int)
 	walk = func(v reflect.Value, at reference, depth int) {
-		if at.pointer = identity(v); at.pointer != nil && depth > 0 {
+		if at.pointer = s.identity(v); at.pointer != nil && depth > 0 {
 			all = append(all, at)
 			if seen[at.pointer] {
 				return

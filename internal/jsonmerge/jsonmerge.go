@@ -4,22 +4,26 @@
 // It compares three values: stored is the document's JSON, before is the Go value as it was decoded
 // and after is the Go value once it was edited.
 //
-// Undeclared members belong to the pointer that their object was decoded into, wherever it is
-// saved. If there is no such pointer, or a new one has replaced it, they stay with the field or
-// map key.
+// Undeclared members belong to the identity of the value that their object was decoded into,
+// wherever it is saved: its [Mark], or else its pointer. If it has neither, or a new pointer has
+// replaced it, they stay with the field or map key. They are dropped only if no new value can be a
+// copy of their object.
 package jsonmerge
 
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 )
 
-// A Source is a stored document, and the Go value that was decoded from it.
+// A Source is a stored document, and the Go value that was decoded from it. The zero value stands
+// for an absent document.
 type Source struct {
 	stored     *node
 	before     *node
+	loaded     map[any]origin // by pointer
 	references []reference
 	err        error // why the value cannot be encoded, which matters only to Merge
 }
@@ -32,12 +36,21 @@ func Decode[T any](stored []byte, v *T) (*Source, error) {
 	}
 
 	types := schema{}
-	if err := json.Unmarshal(types.respell(document, reflect.TypeFor[T]()), v); err != nil {
+	respelled := types.respell(document, reflect.TypeFor[T]())
+	if err := json.Unmarshal(respelled, v); err != nil {
 		return nil, err
 	}
 
-	s := &Source{stored: document}
+	decoded, err := parse(respelled)
+	if err != nil {
+		return nil, err
+	}
+	types.markChildren(decoded, indirect(reflect.ValueOf(v)))
+
+	s := &Source{stored: document, loaded: map[any]origin{}}
 	s.before, s.err = types.encode(reflect.ValueOf(v))
+	noteLoaded(s.loaded, s.stored, s.before)
+	fillMarks(s.loaded)
 	s.references = types.loadedReferences(reflect.ValueOf(v))
 	return s, nil
 }
@@ -54,8 +67,11 @@ func (s *Source) Merge(v any) ([]byte, error) {
 		return nil, err
 	}
 
-	m := merger{loaded: map[any]origin{}, saved: map[any]bool{}}
-	m.noteLoaded(s.stored, s.before)
+	m := merger{
+		loaded: map[any]origin{}, saved: map[any]bool{},
+		untouched: map[*node]bool{}, edited: map[*node]bool{}, added: map[class]bool{},
+	}
+	maps.Copy(m.loaded, s.loaded)
 	m.noteSaved(after)
 
 	merged, err := m.merge(s.stored, s.before, after)
@@ -63,6 +79,9 @@ func (s *Source) Merge(v any) ([]byte, error) {
 		return nil, err
 	}
 	if err := m.checkHidden(s, types.references(reflect.ValueOf(v))); err != nil {
+		return nil, err
+	}
+	if err := m.checkDropped(s.stored, s.before, nil); err != nil {
 		return nil, err
 	}
 
@@ -73,11 +92,17 @@ func (s *Source) Merge(v any) ([]byte, error) {
 type merger struct {
 	loaded map[any]origin // by pointer
 	saved  map[any]bool
+
+	// The merge records these for checkDropped.
+	untouched map[*node]bool // stored values that were written whole
+	edited    map[*node]bool // stored objects whose undeclared members were written
+	added     map[class]bool // of the saved objects that have no origin
 }
 
 func (m merger) merge(stored, before, after *node) ([]byte, error) {
 	switch {
 	case stored != nil && m.same(before, after):
+		m.untouched[stored] = true
 		return stored.text, nil
 	case after.isObject():
 		return m.mergeObject(stored, before, after)
@@ -92,7 +117,9 @@ func (m merger) merge(stored, before, after *node) ([]byte, error) {
 func (m merger) mergeObject(stored, before, after *node) ([]byte, error) {
 	if !stored.isObject() {
 		before = nil // there is nothing to preserve, so every member is new
+		m.noteNew(after)
 	}
+	m.edited[stored] = true
 
 	loaded, edited := before.byName(), after.byName()
 	assigned := stored.assign(slices.Concat(before.names(), after.names()))
@@ -146,6 +173,7 @@ func (m merger) mergeMember(stored, before, after *node) ([]byte, error) {
 		if stored == nil {
 			return nil, nil
 		}
+		m.untouched[stored] = true
 		return stored.text, nil
 	case after.omitted && (!after.isObject() || !hasUndeclared(stored, before)):
 		return nil, nil

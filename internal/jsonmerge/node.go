@@ -15,8 +15,10 @@ type node struct {
 	children []*node // members or elements, in order
 
 	// These are set by describe, if the node encodes a Go value.
-	omitted bool // a field that omitempty or omitzero leaves out
-	pointer any  // the identity of the value, or nil if it has none
+	omitted bool    // a field that omitempty or omitzero leaves out
+	pointer any     // the identity of the value, or nil if it has none
+	marked  bool    // a struct with a Mark, which is new unless the Mark is set
+	classes []class // of the Go values that an object may stand for
 }
 
 func parse(text []byte) (*node, error) {

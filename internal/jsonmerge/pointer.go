@@ -8,7 +8,8 @@ import (
 // An origin is a loaded value. The zero value stands for a new one.
 type origin struct{ stored, before *node }
 
-func (m merger) noteLoaded(stored, before *node) {
+// noteLoaded adds the origins of the values inside a loaded one.
+func noteLoaded(loaded map[any]origin, stored, before *node) {
 	pairs := counterparts(stored, before)
 	for i := range min(len(stored.elements()), len(before.elements())) {
 		pairs[stored.children[i]] = before.children[i] // also in a Go array of another length
@@ -16,9 +17,9 @@ func (m merger) noteLoaded(stored, before *node) {
 
 	for child, decoded := range pairs {
 		if decoded != nil && decoded.pointer != nil {
-			m.loaded[decoded.pointer] = origin{child, decoded}
+			loaded[decoded.pointer] = origin{child, decoded}
 		}
-		m.noteLoaded(child, decoded)
+		noteLoaded(loaded, child, decoded)
 	}
 }
 
@@ -26,20 +27,28 @@ func (m merger) noteSaved(after *node) {
 	if after.pointer != nil {
 		m.saved[after.pointer] = true
 	}
+	if mark, ok := after.pointer.(*origin); ok && m.loaded[mark].stored == nil { // of another document
+		m.loaded[mark] = *mark
+		noteLoaded(m.loaded, mark.stored, mark.before)
+	}
+
 	for _, child := range after.children {
 		m.noteSaved(child)
+	}
+	if after.pointer != nil {
+		m.noteNew(after) // even if it edits a field
 	}
 }
 
 // inPlace reports whether a field or map entry is an edit of what was loaded there. It is, unless a
-// loaded pointer has moved in from another place, or out to one.
+// loaded pointer has moved in from another place or out to one, or a Mark shows that it is new.
 func (m merger) inPlace(before, after *node) bool {
 	if before == nil {
 		return false
 	}
 
 	_, movedIn := m.loaded[after.pointer]
-	return before.pointer == after.pointer || !movedIn && !m.saved[before.pointer]
+	return before.pointer == after.pointer || !after.marked && !movedIn && !m.saved[before.pointer]
 }
 
 // same reports whether two Go values have the same encoding, and nothing inside them has moved.

@@ -23,6 +23,7 @@ func ReadUnprotected(ctx context.Context, m Message, id string) (State, error) {
 // Read returns a document and adds it to the read set.
 func (u *run) Read(ctx context.Context, id string) (State, error) {
 	u.pipeline.turns.NoteReader()
+	u.keepTurn()
 
 	var err error
 	state, ok := u.inherit(id)
@@ -103,8 +104,6 @@ var claimedReadBackoff = backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * t
 // would repeat. It therefore retries through an outage for half of its remaining time, leaving the
 // rest to the handler. If the store still fails, the claim stays in doubt.
 func (u *run) readStore(ctx context.Context, read func(context.Context) (cost, error)) error {
-	u.keepTurn()
-
 	remaining := u.pipeline.config.HandlerTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		remaining = time.Until(deadline)

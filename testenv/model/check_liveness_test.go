@@ -30,7 +30,7 @@ func (c *checker) completionBlockedUntil(t trace) (until time.Duration) {
 	}
 
 	for _, later := range c.traces[t.number:] {
-		if later.session == t.session && (later.failure() != "" || !c.healthy(later)) {
+		if later.session == t.session && (later.failure() != "" || !c.healthy(later) || c.stalledUntil(later) > 0) {
 			until = max(until, later.settledAt)
 		}
 	}
@@ -84,12 +84,12 @@ func (c *checker) checkLiveness() {
 			}
 		}
 
-		ready = max(ready, c.completionBlockedUntil(t))
+		ready = max(ready, c.completionBlockedUntil(t), c.stalledUntil(t))
 		if c.healthy(t) && t.settledAt > ready+bound {
 			c.report("held up", "%v was ready at %v and settled at %v", t.message, ready, t.settledAt)
 		}
 		if t.session != "" {
-			sessionFree[t.session] = t.settledAt
+			sessionFree[t.session] = max(t.settledAt, c.sessionResumesAt(t))
 		}
 	}
 }

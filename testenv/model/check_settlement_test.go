@@ -1,9 +1,9 @@
 package model_test
 
 import (
-	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/orderworker/orderworker/testenv/history"
 )
@@ -107,7 +107,7 @@ func (c *checker) excused(t trace) bool {
 		return c.skippedStep(t)
 	case claimExpired, unapplied, failed:
 		return t.outcome != claimExpired && c.skippedStep(t) || c.migratedInDoubt(t) || c.behindClaim(t) ||
-			c.besideCopy(t) || c.inDoubt(t) || c.readFailed(t)
+			c.besideCopy(t) || c.uneditable(t) || c.inDoubt(t) || c.readFailed(t)
 	}
 
 	return false
@@ -131,11 +131,12 @@ func (c *checker) inDoubt(t trace) bool {
 // readFailed reports whether a long outage may have ended the read of a run that had recorded no
 // step. Without OnceOnly, the worker cannot tell whether that run had made its call.
 func (c *checker) readFailed(t trace) bool {
-	reads := slices.ContainsFunc(c.copiesOf(t), func(t trace) bool { return len(c.routes[t.route].reads) > 0 })
+	reads := slices.ContainsFunc(c.copiesOf(t), func(t trace) bool { return c.routes[t.route].readsState() })
 	outage := slices.ContainsFunc(c.events, func(e history.Event) bool {
 		began := e.At.Sub(c.start)
-		return e.Op == opDetail && e.Note == fmt.Sprintf("%s: %v", storeOutage, longOutage) &&
-			t.at <= began+longOutage && began <= t.settledAt
+		length, _ := time.ParseDuration(e.Note)
+		return e.Op == opOutage && e.Key == string(storeOutage) && length >= longOutage &&
+			t.at <= began+length && began <= t.settledAt
 	})
 
 	return c.claims && c.intervene && !c.onceOnly && !c.reconcilesSteps && reads && outage
@@ -146,6 +147,16 @@ func (c *checker) readFailed(t trace) bool {
 func (c *checker) besideCopy(t trace) bool {
 	return c.claims && t.outcome == unapplied && slices.ContainsFunc(c.copiesOf(t), func(other trace) bool {
 		return other.number != t.number && other.at <= t.settledAt && t.at <= other.settledAt
+	})
+}
+
+// uneditable reports whether an edit was refused because the original is applied or claimed.
+func (c *checker) uneditable(t trace) bool {
+	original := t.corrects
+
+	return original != nil && slices.ContainsFunc(c.states[t.partition][t.sentIn:t.settledIn+1], func(s state) bool {
+		_, claimed := s.claimed[original.identity()]
+		return claimed || s.inbox[original.identity()] == original.content
 	})
 }
 
@@ -176,10 +187,8 @@ func (c *checker) migratedInDoubt(t trace) bool {
 // rerunnable reports whether the worker knows enough about a message's calls to run it again.
 func (c *checker) rerunnable(t trace) bool {
 	r := c.routes[t.route]
-	skips := slices.ContainsFunc(r.rules, func(r rule) bool { return r.then.skipsCall })
-	recordsStep := r.call.usesOnce() && (r.call != onceLast || !skips)
 
-	return c.onceOnly || r.call == reconciledCall || recordsStep
+	return c.onceOnly || r.call == reconciledCall || r.alwaysRecordsStep()
 }
 
 // mayLoseRace reports whether a claimed handler that cannot be rerun may have read a document that

@@ -73,6 +73,8 @@ func (c *checker) checkExpiry(e history.Event) {
 		switch {
 		case len(w.Body) == 0, s.Type == "fence", ordersSession(id), s.Request.Claim.Released:
 			continue
+		case s.keptReply():
+			right = s.TTL > 0 && time.Duration(s.TTL)*time.Second <= replayFor
 		case s.committed() && c.recordsExpire:
 			right = time.Duration(s.TTL)*time.Second == recordTTL
 		}
@@ -88,9 +90,8 @@ func (c *checker) checkExpiry(e history.Event) {
 func (c *checker) checkLeftovers() {
 	for _, d := range c.stored {
 		s := decode(history.Write{ID: d.ID, Body: []byte(d.Body)})
-		switch s.Type {
-		case "", "entry", "inboxRecord", "fence", "tombstone", "consumerManifest":
-		default:
+		lasting := []string{"", "entry", "inboxRecord", "fence", "tombstone", "consumerManifest"}
+		if !slices.Contains(lasting, s.Type) && !s.keptReply() {
 			c.report("left in the store", "%s of type %s in %s", d.ID, s.Type, d.Partition)
 		}
 	}
@@ -98,7 +99,7 @@ func (c *checker) checkLeftovers() {
 	for _, d := range c.afterQuietDay {
 		s := decode(history.Write{ID: d.ID, Body: []byte(d.Body)})
 		finished := s.committed() || s.Request.Claim.Released && !c.faulty() && c.wasDeclined(s)
-		if s.Type == "fence" || finished && c.recordsExpire {
+		if s.Type == "fence" || s.keptReply() || finished && c.recordsExpire {
 			c.report("never expires", "%s in %s", d.ID, d.Partition)
 		}
 	}

@@ -62,11 +62,15 @@ func check(s *scenario, o observation) []violation {
 	c.checkSettlements()
 	c.checkResponses()
 	c.checkOutgoing()
+	c.checkTimeouts()
+	c.checkReplies()
+	c.checkUnprotectedReads()
 	c.checkRepeatedCalls()
 	c.checkIdempotencyKeys()
 	c.checkRecordedCalls()
 	c.checkSkippedSteps()
 	c.checkRunOrder()
+	c.checkStoppedSessions()
 	c.checkLeftovers()
 	c.checkLiveness()
 
@@ -202,7 +206,11 @@ func (c *checker) checkCommit(e history.Event, t *trace, position int, recorded 
 	unchanged := maps.Equal(next.documents, before.documents)
 	recordOnly := unchanged && (len(e.Writes) == 1 && record.Request.Outcome == nil || !want.commits)
 
+	resolved := t.via == viaReprocess && record.Request.Outcome != nil && *record.Request.Outcome == resolvedOutcome
+
 	switch {
+	case resolved && unchanged: // the operator's finding takes the place of the effects
+		want = result{}
 	case c.claims && recordOnly && record.Request.State != "stale" && c.wasIgnorable(*t): // completes its claim
 		want = result{}
 	case record.Request.State == "stale" && len(e.Writes) == 1 && c.wasStale(*t):

@@ -19,8 +19,9 @@
 // The files fall into four groups:
 //
 //   - The specification: model, lines.
-//   - What a seed generates: scenario, program, message, focus, group, layout, perkey.
-//   - What runs it: world, replica, handler, reconcile, provider, client, operator, incident,
-//     migration, quiet.
+//   - What a seed generates: scenario, program, message, focus, group, layout, perkey. A feature
+//     that is added to any scenario has one file: conversation, stall, stopped, unprotected.
+//   - What runs it: world, arrival, replica, handler, reconcile, provider, client, operator,
+//     incident, migration, quiet.
 //   - What checks it: observation, stored, expiring, report, and a check file for each invariant.
 package model

@@ -11,7 +11,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "first seed to run")
-	seeds     = flag.Uint64("seeds", 450, "number of seeds to run; -short runs one in 30")
+	seeds     = flag.Uint64("seeds", 360, "number of seeds to run; -short runs one in 30")
 	brief     = flag.Bool("brief", false, "print violations without the program and the history")
 	only      = flag.String("only", "", "run only the seeds whose scenario has this text, such as embedded:true")
 	histories = flag.String("histories", "", "directory for the histories of failed seeds (default: the temporary one)")

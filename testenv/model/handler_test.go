@@ -76,6 +76,9 @@ func (u *run) handle(ctx context.Context) (worker.Effects, error) {
 			return worker.Effects{}, err
 		}
 	}
+	if err := u.peek(ctx); err != nil {
+		return worker.Effects{}, err
+	}
 	if err := u.readAll(ctx); err != nil {
 		return worker.Effects{}, err
 	}
@@ -85,6 +88,9 @@ func (u *run) handle(ctx context.Context) (worker.Effects, error) {
 	u.think()
 	if u.arrival.failure() == slow {
 		time.Sleep(slowRun)
+	}
+	if err := u.stallIf(ctx, stallAfterReads); err != nil {
+		return worker.Effects{}, err
 	}
 
 	if err := u.callBeforeCommit(ctx, a); err != nil {
@@ -197,7 +203,7 @@ func (u *run) effects(a action, value int64) worker.Effects {
 		if a.scheduled {
 			event.ScheduledAt = u.m.EnqueuedAt.Add(scheduleDelay)
 		}
-		e = e.Send(event)
+		e = u.converse(e.Send(event), a, plain)
 	}
 	if !a.withoutRecord && !u.replica.world.embedded || u.arrival.via == viaHTTP {
 		e.Outcome = encode(plain)

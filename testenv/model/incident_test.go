@@ -1,7 +1,6 @@
 package model_test
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -36,7 +35,7 @@ func (w *world) cause(i incident) {
 
 	w.incidentsEnd = max(w.incidentsEnd, w.elapsed()+i.length)
 	if i.length > 0 {
-		w.note(opDetail, 0, fmt.Sprintf("%s: %v", i.kind, i.length))
+		w.history.Add(history.Event{Op: opOutage, Key: string(i.kind), Note: i.length.String(), Effect: true})
 	}
 }
 

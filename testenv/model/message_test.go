@@ -22,6 +22,8 @@ type message struct {
 	sequence int64    // the broker's sequence number, or zero for a request
 	fixed    bool     // the handler no longer fails on it
 	retries  *message // the same client's previous attempt
+	sender   *message // the message whose commit sent this timeout
+	corrects *message // the dead letter that an operator has edited into this one
 	servedBy string   // the replica that got a request
 }
 
@@ -44,8 +46,9 @@ func (m *message) identity() string {
 	return fmt.Sprintf("p%d/%s", m.partition, m.key)
 }
 
-// entryID is the model's name for the document that a message creates.
-func (m *message) entryID() string { return "entry:" + m.identity() }
+// entryID is the model's name for the document that a message creates. A tilde would make it the
+// store's.
+func (m *message) entryID() string { return "entry:" + strings.ReplaceAll(m.identity(), "~", "-") }
 
 func (m *message) failure() failure {
 	if m.fixed {

@@ -51,6 +51,9 @@ type result struct {
 	answer    document // the outcome in the inbox record, and the body of any outgoing message
 	sends     bool
 	scheduled bool
+	timeout   bool // to its own queue
+	replies   bool
+	replays   bool
 	// refusable is true if Save may fail instead, because the lines cannot be matched for certain.
 	refusable bool
 	// repeatable is true for a blind write without a record, which may be applied more than once.
@@ -142,6 +145,9 @@ func (s state) handle(r route, m *message) result {
 	res.answer = written
 	res.sends = a.send
 	res.scheduled = a.scheduled
+	res.timeout = a.timeout
+	res.replies = a.reply && m.expectsReply()
+	res.replays = a.replay && m.expectsReply()
 
 	return res
 }

@@ -19,9 +19,12 @@ const (
 	opStart        = "test.start"
 	opStop         = "test.stop"
 	opMigrated     = "test.migrated"
+	opOutage       = "test.outage" // Key is its kind, and Note its length
 	opDetail       = "test.detail" // only for the reader of a history
 	opBegin        = "handler.begin"
-	opRun          = "handler.run"       // the handler has read and decided
+	opRun          = "handler.run"  // the handler has read and decided
+	opPeek         = "handler.peek" // Note is the document that it read unprotected
+	opStall        = "handler.stall"
 	opSkip         = "handler.skip"      // it leaves out a step without asking for its result
 	opReadStep     = "handler.read-step" // Note is the result, or zero if the call was not made
 	opUseKey       = "handler.key"       // Note is the idempotency key of a call
@@ -32,12 +35,12 @@ const (
 
 // An observation is what the emulators, the clients and the provider saw of a run.
 type observation struct {
-	start        time.Time
-	incidentsEnd time.Duration
-	arrivals     []*message
-	events       []history.Event
-	responses    map[int64]worker.Response
-	sent, dead   []servicebus.Snapshot
+	start               time.Time
+	incidentsEnd        time.Duration
+	arrivals            []*message
+	events              []history.Event
+	responses           map[int64]worker.Response
+	sent, replies, dead []servicebus.Snapshot
 
 	stored, afterQuietDay []cosmosdb.Document
 }
@@ -46,9 +49,10 @@ func (w *world) observe() observation {
 	o := observation{
 		start:         w.start,
 		incidentsEnd:  w.lastIncident(),
-		arrivals:      w.arrivals,
+		arrivals:      w.arrived(),
 		responses:     map[int64]worker.Response{},
 		sent:          w.snapshots(destination),
+		replies:       w.snapshots(replies),
 		dead:          w.snapshots(deadLetters),
 		stored:        w.account.Documents(database, container),
 		afterQuietDay: w.afterQuietDay,
@@ -73,6 +77,9 @@ func (o observation) translate() {
 			e.Sequence = 0 // part of the backlog
 			if m != nil {
 				e.Sequence = m.number
+			}
+			if m != nil && isArrival(*e) {
+				e.Op = opArrive
 			}
 		}
 		if e.Op == history.ExpireDocument {

@@ -1,8 +1,9 @@
 package model_test
 
 import (
+	"fmt"
 	"math/rand/v2"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -21,8 +22,28 @@ type operator struct {
 	reviewer *deadletter.Reviewer
 }
 
+// workThroughDeadLetters reviews the dead letters once the faults have ended. A stopped session
+// that resumes can stop again, so it then repeats that until none is left.
+func (w *world) workThroughDeadLetters() {
+	const maxRounds = 40
+
+	d := dice{rand.New(rand.NewPCG(w.seed, 1<<32))}
+	for round := 0; len(w.snapshots(deadLetters)) > 0 && (round == 0 || w.stopSessions); round++ {
+		if round == maxRounds {
+			w.t.Errorf("seed %d: dead letters remain", w.seed)
+			return
+		}
+		if w.faulty() {
+			time.Sleep(max(recoveryTime, w.lastIncident()) + burstEvery - w.elapsed())
+		}
+
+		w.review(d)
+		w.settle()
+	}
+}
+
 // review takes one action on each dead letter, sensible or not.
-func (w *world) review() {
+func (w *world) review(d dice) {
 	w.fleetMu.Lock()
 	tool := w.newReplica()
 	w.fleetMu.Unlock()
@@ -51,6 +72,7 @@ func (w *world) review() {
 		Queue:           queue,
 		Claims:          w.claims,
 		RequiresSession: w.sessions,
+		StopsSessions:   w.stopSessions,
 		Lock:            lockDuration,
 		Duplicates:      deadletter.DuplicateDetection{Known: true},
 	}
@@ -59,84 +81,213 @@ func (w *world) review() {
 	}
 
 	o := operator{w, deadletter.NewReviewer(broker, pipeline, &journaltest.Memory{}, settings)}
-	d := dice{rand.New(rand.NewPCG(w.seed, 1<<32))}
 	for _, letter := range w.snapshots(deadLetters) {
-		oneOf(d, o.reprocess, o.reprocess, o.resubmit, o.discard)(letter)
+		oneOf(d, o.reprocess, o.reprocess, o.reprocess, o.resubmit, o.discard,
+			o.editBody, o.editKey, o.importFile, o.restore, o.restoreToQueue)(letter)
+		if w.stopSessions && o.remains(letter) {
+			o.discard(letter)
+		}
 	}
 }
 
-func (o operator) act(a deadletter.Action, letter servicebus.Snapshot, r deadletter.Resolution) deadletter.Result {
-	got, err := o.reviewer.Act(o.t.Context(), deadletter.Command{
+func (o operator) remains(letter servicebus.Snapshot) bool {
+	return slices.ContainsFunc(o.snapshots(deadLetters), func(other servicebus.Snapshot) bool {
+		return other.Sequence == letter.Sequence
+	})
+}
+
+func command(a deadletter.Action) deadletter.Command {
+	return deadletter.Command{
 		Action: a,
-		Choice: deadletter.Choice{Acknowledged: true, UnknownProgram: true, Resolution: r},
+		Choice: deadletter.Choice{Acknowledged: true, UnknownProgram: true},
 		Actor:  "operator",
 		Why:    "model",
-	}, letter.Sequence)
+	}
+}
+
+// act runs a command on a dead letter in the queue.
+func (o operator) act(c deadletter.Command, letter servicebus.Snapshot) deadletter.Result {
+	got, err := o.reviewer.Act(o.t.Context(), c, letter.Sequence)
 	require.NoError(o.t, err)
-	o.note(opDetail, 0, strings.Join([]string{string(a), letter.Key, string(got.Result), got.Detail}, " "))
+	o.note(opDetail, 0, fmt.Sprintln(c.Action, letter.Key, got.Result, got.Detail))
 
 	return got.Result
 }
 
+// actOnCopy runs a command on a message from a file or the archive.
+func (o operator) actOnCopy(a deadletter.Action, from deadletter.Origin, l *deadletter.DeadLetter) deadletter.Result {
+	c := command(a)
+	c.Origin = from
+	got, err := o.reviewer.ImportOne(o.t.Context(), c, l)
+	require.NoError(o.t, err)
+	o.note(opDetail, 0, fmt.Sprintln(from, a, got.Result, got.Detail))
+
+	return got.Result
+}
+
+// original returns the message that became a dead letter, and not an earlier attempt at that.
+func (o operator) original(letter servicebus.Snapshot) *message {
+	all := o.arrived()
+
+	return all[slices.IndexFunc(all, func(m *message) bool { return m.sequence == letter.Sequence })]
+}
+
 func (o operator) copyOf(letter servicebus.Snapshot, via channel) *message {
-	m := *o.arrivalOf(worker.Message{SequenceNumber: letter.Sequence})
+	m := *o.original(letter)
 	m.via = via
 	m.fixed = true
+	if via == viaReprocess {
+		m.session = "" // it has lost its place
+	}
 
 	return &m
 }
 
-func (o operator) discard(letter servicebus.Snapshot) {
-	o.act(deadletter.Discard, letter, deadletter.Resolution{})
-}
-
-func (o operator) resubmit(letter servicebus.Snapshot) {
-	m := o.copyOf(letter, viaResubmit)
-	m.sequence = o.sequence + 1
+// apply records an attempt to run the handler in the operator's process.
+func (o operator) apply(m *message, attempt func() deadletter.Result) {
 	o.arrive(m)
-
-	if o.act(deadletter.Resubmit, letter, deadletter.Resolution{}) == deadletter.Refused {
-		o.note(opAnswer, m.number, string(failed))
-
-		o.arrivalsMu.Lock()
-		defer o.arrivalsMu.Unlock()
-		m.sequence = -1 // no copy was sent
-		return
-	}
-	o.sequence++
-}
-
-// reprocess first resolves a step in doubt, by asking the provider.
-func (o operator) reprocess(letter servicebus.Snapshot) {
-	m := o.copyOf(letter, viaReprocess)
-	m.session = "" // it has lost its place
-	o.arrive(m)
-
-	var result deadletter.Result
-	claim, _ := o.claimOf(m)
-	if step := claim.pendingStep(); step != "" && outcome(letter.DeadLetterReason) == claimExpired {
-		var finding deadletter.Resolution
-		if o.provider.wasCalled(m, step) {
-			finding = deadletter.Resolution{Done: true, Outcome: encode(m.Amount)}
-		}
-		result = o.act(deadletter.Resolve, letter, finding)
-	}
-	if !result.Removed() {
-		result = o.act(deadletter.Reprocess, letter, deadletter.Resolution{})
-	}
 
 	answer := unapplied
-	if result.Removed() {
+	if attempt().Removed() {
 		answer = completed
 	}
 	o.note(opAnswer, m.number, string(answer))
+}
+
+// requeue records an attempt to send a copy of a dead letter to the queue.
+func (o operator) requeue(letter servicebus.Snapshot, attempt func() deadletter.Result) {
+	m := o.copyOf(letter, viaResubmit)
+	m.number = 0
+
+	o.expectResubmit(m)
+	result := attempt()
+	o.expectResubmit(nil)
+
+	if sent := m.number != 0; sent != (result == deadletter.Resubmitted) {
+		o.t.Errorf("seed %d: resubmitting %v is %s, but a copy was sent: %t", o.seed, m, result, sent)
+	}
+}
+
+func (o operator) discard(letter servicebus.Snapshot) { o.act(command(deadletter.Discard), letter) }
+
+func (o operator) resubmit(letter servicebus.Snapshot) {
+	o.requeue(letter, func() deadletter.Result { return o.act(command(deadletter.Resubmit), letter) })
+}
+
+// reprocess first resolves a claim in doubt.
+func (o operator) reprocess(letter servicebus.Snapshot) {
+	m := o.copyOf(letter, viaReprocess)
+	o.apply(m, func() deadletter.Result {
+		claim, held := o.claimOf(m)
+		inDoubt := held && (claim.pendingStep() != "" || len(claim.steps()) == 0)
+		if inDoubt && outcome(letter.DeadLetterReason) == claimExpired {
+			resolve := command(deadletter.Resolve)
+			resolve.Choice.Resolution = o.finding(m, claim.pendingStep())
+			if result := o.act(resolve, letter); result.Removed() {
+				return result
+			}
+		}
+
+		return o.act(command(deadletter.Reprocess), letter)
+	})
+}
+
+// resolvedOutcome is what an operator records for a call that was made without Once.
+var resolvedOutcome = document{N: -1}
+
+// finding asks the provider about a step, or about the only call of a handler without Once.
+func (o operator) finding(m *message, step string) deadletter.Resolution {
+	switch {
+	case step != "" && o.provider.wasCalled(m, step):
+		return deadletter.Resolution{Done: true, Outcome: encode(m.Amount)}
+	case step == "" && o.provider.wasCalled(m, charge):
+		return deadletter.Resolution{Done: true, Outcome: encode(resolvedOutcome)}
+	}
+
+	return deadletter.Resolution{}
+}
+
+// editBody corrects the amount.
+func (o operator) editBody(letter servicebus.Snapshot) {
+	m := o.copyOf(letter, viaReprocess)
+	m.Amount += 2
+	o.edit(letter, m, deadletter.Correction{Body: encode(m.content)})
+}
+
+// editKey gives the message a key of its own. The model has no default partition for a new key.
+func (o operator) editKey(letter servicebus.Snapshot) {
+	if o.initial().layout == defaultKey {
+		o.editBody(letter)
+		return
+	}
+
+	m := o.copyOf(letter, viaReprocess)
+	m.key = fmt.Sprint("edited", letter.Sequence)
+	o.edit(letter, m, deadletter.Correction{MessageID: m.key, Properties: map[string]string{"order": orderOf(m.key)}})
+}
+
+func (o operator) edit(letter servicebus.Snapshot, edited *message, correction deadletter.Correction) {
+	edited.corrects = o.original(letter)
+
+	c := command(deadletter.Edit)
+	c.Edited = map[int64]*deadletter.DeadLetter{letter.Sequence: correction.Apply(o.peek(letter))}
+	o.apply(edited, func() deadletter.Result { return o.act(c, letter) })
+}
+
+func (o operator) peek(letter servicebus.Snapshot) *deadletter.DeadLetter {
+	item, err := o.reviewer.Find(o.t.Context(), letter.Sequence)
+	require.NoError(o.t, err)
+
+	return item.DeadLetter
+}
+
+// importFile exports a dead letter and imports the line twice.
+func (o operator) importFile(letter servicebus.Snapshot) {
+	line, err := deadletter.ExportLine(o.peek(letter))
+	require.NoError(o.t, err)
+
+	for range 2 {
+		l, err := deadletter.ImportLine(line)
+		require.NoError(o.t, err)
+		o.apply(o.copyOf(letter, viaReprocess), func() deadletter.Result {
+			return o.actOnCopy(deadletter.Reprocess, deadletter.FromFile, l)
+		})
+	}
+}
+
+// archive discards a dead letter and finds it in the archive. It returns nil if the discard is refused.
+func (o operator) archive(letter servicebus.Snapshot) *deadletter.DeadLetter {
+	if !o.act(command(deadletter.Discard), letter).Removed() {
+		return nil
+	}
+
+	l, err := o.reviewer.FindArchived(o.t.Context(), letter.Sequence)
+	require.NoError(o.t, err)
+
+	return l
+}
+
+func (o operator) restore(letter servicebus.Snapshot) {
+	if l := o.archive(letter); l != nil {
+		o.apply(o.copyOf(letter, viaReprocess), func() deadletter.Result {
+			return o.actOnCopy(deadletter.Reprocess, deadletter.FromArchive, l)
+		})
+	}
+}
+
+func (o operator) restoreToQueue(letter servicebus.Snapshot) {
+	if l := o.archive(letter); l != nil {
+		o.requeue(letter, func() deadletter.Result {
+			return o.actOnCopy(deadletter.Resubmit, deadletter.FromArchive, l)
+		})
+	}
 }
 
 // claimOf returns the uncommitted claim on a message's key.
 func (w *world) claimOf(m *message) (stored, bool) {
 	for _, d := range w.account.Documents(database, container) {
 		s := decode(history.Write{ID: d.ID, Body: []byte(d.Body)})
-		if s.held() && authorOf(w.arrivals, s, w.start, time.Now()).identity() == m.identity() {
+		if s.held() && authorOf(w.arrived(), s, w.start, time.Now()).identity() == m.identity() {
 			return s, true
 		}
 	}

@@ -32,6 +32,7 @@ type documents map[string]document
 // A route is a generated handler. It reads documents and follows the first rule that applies.
 type route struct {
 	reads []string
+	peek  string // a document that it reads unprotected first, and does not use
 	rules []rule
 	call  callStyle
 	style readStyle
@@ -93,6 +94,8 @@ type action struct {
 	part          bool // creates a second document
 	send          bool
 	scheduled     bool // the outgoing message is due after scheduleDelay
+	reply, replay bool
+	timeout       bool // sends a scheduled message to its own queue
 	withoutRecord bool
 	skipsCall     bool     // commits without the call that would precede the commit
 	edit          lineEdit // applies to the documents that it saves
@@ -167,8 +170,18 @@ func (r route) decide(read documents, amount int64) (action, int64) {
 	return r.rules[i].then, value
 }
 
+// alwaysRecordsStep reports whether every run that returns effects has called Once.
+func (r route) alwaysRecordsStep() bool {
+	skips := slices.ContainsFunc(r.rules, func(r rule) bool { return r.then.skipsCall })
+
+	return r.call.usesOnce() && (r.call != onceLast || !skips)
+}
+
 func (r route) String() string {
 	text := fmt.Sprintf("%s %v %s", r.style, r.reads, r.call)
+	if r.peek != "" {
+		text += ", after ReadUnprotected " + r.peek
+	}
 	if r.compensates {
 		text += ", compensates"
 	}
@@ -187,27 +200,24 @@ func (a action) String() string {
 	if a.otherwise != "" {
 		parts = append(parts, "or "+string(a.otherwise))
 	}
-	if a.create {
-		parts = append(parts, "create")
-	}
-	if a.part {
-		parts = append(parts, "with a part")
-	}
-	if a.send {
-		parts = append(parts, "send")
-	}
-	if a.scheduled {
-		parts = append(parts, "later")
-	}
 	if a.edit != keepLines {
 		parts = append(parts, string(a.edit))
 	}
-	if a.skipsCall {
-		parts = append(parts, "skip the call")
+
+	note := func(set bool, text string) {
+		if set {
+			parts = append(parts, text)
+		}
 	}
-	if a.withoutRecord {
-		parts = append(parts, "without record")
-	}
+	note(a.create, "create")
+	note(a.part, "with a part")
+	note(a.send, "send")
+	note(a.scheduled, "later")
+	note(a.reply, "reply")
+	note(a.replay, "replay")
+	note(a.timeout, "timeout")
+	note(a.skipsCall, "skip the call")
+	note(a.withoutRecord, "without record")
 
 	return strings.Join(parts, ", ")
 }

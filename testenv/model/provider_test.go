@@ -59,6 +59,9 @@ func (u *run) call(ctx context.Context, step string) error {
 	r.log(op, u.arrival, step, fmt.Sprint("claim ", u.m.Claim.Attempt))
 	w.afterCall(r)
 	u.think()
+	if err := u.stallIf(ctx, stallInCall); err != nil {
+		return err
+	}
 
 	switch {
 	case f == responseLost && !repeated:

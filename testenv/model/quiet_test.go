@@ -27,7 +27,7 @@ func (w *world) passQuietDay() {
 	w.account.Purge()
 	w.afterQuietDay = w.account.Documents(database, container)
 
-	for _, m := range w.arrivals {
+	for _, m := range w.arrived() {
 		if _, claimed := w.claimOf(m); w.recordsExpire && !claimed { // its key is new again
 			w.provider.forget(m)
 		}

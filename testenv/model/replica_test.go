@@ -150,6 +150,7 @@ func (r *replica) config() worker.Config {
 		Program:          program,
 		Concurrency:      f.concurrency,
 		Sessions:         f.sessions,
+		StopSessions:     f.stopSessions,
 		LookFirst:        r.lookFirst,
 		GroupCommit:      r.groupCommit,
 		LockDuration:     lockDuration,
@@ -164,8 +165,12 @@ func (r *replica) config() worker.Config {
 	if f.hasFailure(dependencyHangs, callHangs) {
 		c.HandlerTimeout = hangTimeout
 	}
+	if f.stall != noStall {
+		c.HandlerTimeout = 2 * stallTime
+	}
 	if f.outbox {
-		c.Outbox = worker.OutboxConfig{Sender: worker.NewSender(r.client), Destinations: []string{destination}}
+		c.Outbox.Sender = worker.NewSender(r.client)
+		c.Outbox.Destinations = []string{destination, replies, queue}
 	}
 	if r.claims {
 		c.Claim.Lease = claimLease

@@ -67,7 +67,7 @@ func subjectOf(o observation, e history.Event) string {
 	case ours && e.Sequence > 0:
 		return fmt.Sprintf("#%d %s %s", e.Sequence, e.Entity, e.Key)
 	case ours:
-		return e.Entity
+		return e.Entity + " " + e.Key
 	case e.Entity == queue && e.Sequence > 0:
 		return fmt.Sprintf("#%d %s", e.Sequence, e.Key)
 	case len(e.Writes) == 0:

@@ -20,6 +20,7 @@ type scenario struct {
 	repeats   []*message // sent after the quiet day
 
 	focus       focus
+	stallFrom   time.Duration // the next run to reach its stall is the slow one
 	extraFaults []fault.Choice
 	afterCalls  map[int64]incidentKind // what follows an external call, by its number from 1
 }
@@ -43,6 +44,10 @@ type features struct {
 	embedded                 bool // inbox records are in the first document; with mixedOptIns, in some replicas
 	migration                migration
 	operator                 bool // works through the dead letters at the end
+	stopSessions             bool // at a dead letter, until the operator has removed it
+	conversations            bool // handlers reply, and send timeouts to their own queue
+	longOutage               bool
+	stall                    stall
 	quietDay, recordsExpire  bool // a day passes at the end, and then senders repeat messages
 }
 
@@ -63,6 +68,15 @@ func (f features) maxDeliveries() int {
 	}
 
 	return 5
+}
+
+// backlogSize returns the number of messages that stay scheduled throughout.
+func (f features) backlogSize() int {
+	if f.backlog {
+		return 60
+	}
+
+	return 0
 }
 
 type incident struct {
@@ -138,6 +152,11 @@ func generate(seed uint64) *scenario {
 	d.applyQuietDay(s)
 	d.applyKeySourceMigration(s)
 	d.applyDefaultPartition(s)
+	d.applyConversations(s)
+	d.applyUnprotectedReads(s)
+	d.applyStall(s)
+	d.applyStoppedSessions(s)
+	d.applyLongOutage(s)
 
 	return s
 }
@@ -153,6 +172,16 @@ func (d dice) applyClaimsRollOut(s *scenario) {
 	s.onceOnly = true
 	for i := range s.routes {
 		s.routes[i].call = noCall
+	}
+}
+
+// applyLongOutage lets some outages outlast the time for which a worker holds a delivery.
+func (d dice) applyLongOutage(s *scenario) {
+	for j, i := range s.incidents {
+		if (i.kind == storeOutage || i.kind == destinationOutage) && d.percent(20) {
+			s.longOutage = true
+			s.incidents[j].length = 10*time.Minute + d.duration(25*time.Minute)
+		}
 	}
 }
 

@@ -16,6 +16,7 @@ type stored struct {
 	TTL     int
 	Entry   document
 	Request storedRequest
+	Outbox  storedOutbox
 	Receipt receipt `json:"_orderworkerReceipt"`
 }
 
@@ -31,6 +32,11 @@ type storedRequest struct {
 		Released bool
 		Steps    []storedStep
 	}
+}
+
+type storedOutbox struct {
+	Unsent   bool
+	Messages []struct{ Name, MessageID, Line string }
 }
 
 type storedStep struct{ Name, Result string }
@@ -67,6 +73,9 @@ func decode(w history.Write) stored {
 
 func (s stored) claimed() bool   { return s.Type == "inboxRecord" && s.Request.State == "claimed" }
 func (s stored) committed() bool { return s.Type == "inboxRecord" && s.Request.State != "claimed" }
+
+// keptReply reports whether a document is an outbox that is sent and only waits to be replayed.
+func (s stored) keptReply() bool { return s.Type == "outbox" && !s.Outbox.Unsent }
 
 func (s stored) held() bool { return s.claimed() && !s.Request.Claim.Released }
 

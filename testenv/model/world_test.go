@@ -17,18 +17,17 @@ import (
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
-	"github.com/orderworker/orderworker/worker"
 )
 
 const (
 	queue       = "in"
 	deadLetters = queue + "/$DeadLetterQueue"
 	destination = "out"
+	replies     = "replies"
 	database    = "shop"
 	container   = "accounts"
 
-	backlogSize = 60
-	giveUp      = 50 * time.Minute // long after every deadline
+	giveUp = 50 * time.Minute // long after every deadline
 )
 
 // A world runs one scenario inside a synctest bubble.
@@ -49,9 +48,8 @@ type world struct {
 	settings     settings
 	incidentsEnd time.Duration
 
-	arrivalsMu sync.Mutex
-	arrivals   []*message
-	sequence   int64 // the queue's last sequence number
+	register register
+	stalled  atomic.Bool
 
 	clients       sync.WaitGroup
 	responses     sync.Map // of worker.Response, by the number of the request
@@ -68,10 +66,12 @@ func newWorld(t *testing.T, s *scenario) *world {
 		plan:     fault.Seed(s.seed, s.faults()...),
 		history:  history.New(),
 		settings: s.initial(),
+		register: register{timeouts: map[string]*message{}},
 	}
 	queues := []servicebus.Queue{
 		{Name: queue, LockDuration: lockDuration, MaxDeliveryCount: s.maxDeliveries(), RequiresSession: s.sessions},
 		{Name: destination, RequiresDuplicateDetection: s.duplicateDetection, DefaultMessageTimeToLive: 7 * day},
+		{Name: replies, DefaultMessageTimeToLive: 7 * day},
 	}
 	if s.duplicateDetection {
 		queues[1].DuplicateDetectionHistoryTimeWindow = 7 * day
@@ -112,7 +112,7 @@ func (w *world) populate() {
 		}
 	}
 
-	for w.backlog && w.sequence < backlogSize {
+	for range w.backlogSize() {
 		due := servicebus.Map{{Key: servicebus.Symbol("x-opt-scheduled-enqueue-time"), Value: w.start.Add(7 * day)}}
 		w.enqueue(servicebus.Message{Annotations: due, BodyKind: servicebus.BodyData, Data: [][]byte{nil}})
 	}
@@ -134,15 +134,14 @@ func (w *world) run() observation {
 	}
 	w.settle()
 
-	if w.operator && len(w.snapshots(deadLetters)) > 0 {
-		if w.faulty() {
-			time.Sleep(max(recoveryTime, w.lastIncident()) + burstEvery - w.elapsed())
-		}
-		w.review()
-		w.settle()
+	if w.operator {
+		w.workThroughDeadLetters()
 	}
 	if w.quietDay {
 		w.passQuietDay()
+	}
+	if w.quietDay && w.stopSessions {
+		w.workThroughDeadLetters()
 	}
 
 	require.Empty(w.t, slices.Concat(w.broker.Refusals(), w.account.Refusals()))
@@ -190,71 +189,8 @@ func (w *world) idle() bool {
 
 	unsent := func(d cosmosdb.Document) bool { return strings.Contains(d.Body, `"unsent":true`) }
 
-	return counts.Total() == counts.DeadLettered+counts.Scheduled &&
+	return counts.Total() == counts.DeadLettered+w.backlogSize()+w.countStopped() &&
 		!slices.ContainsFunc(w.account.Documents(database, container), unsent)
-}
-
-func (w *world) send(planned *message) {
-	if planned.via == viaHTTP {
-		w.clients.Go(func() { w.request(planned) })
-		return
-	}
-
-	m := *planned
-	properties := &servicebus.Properties{MessageID: m.key, Subject: new(subject(m.route))}
-	if w.sessions {
-		properties.GroupID = &m.session
-	}
-
-	m.sequence = w.sequence + 1
-	w.arrive(&m)
-	w.enqueue(servicebus.Message{
-		Properties: properties,
-		ApplicationProperties: servicebus.Map{
-			{Key: "order", Value: orderOf(m.key)},
-			{Key: "tenant", Value: tenant},
-			{Key: "customer", Value: w.layout.customer(m.partition)},
-		},
-		BodyKind: servicebus.BodyData,
-		Data:     [][]byte{encode(m.content)},
-	})
-}
-
-func (w *world) enqueue(m servicebus.Message) {
-	w.sequence++
-	sequence, err := w.broker.Send(queue, m)
-	require.NoError(w.t, err)
-	require.Equal(w.t, w.sequence, sequence)
-}
-
-// arrive numbers a message. No two arrive at the same instant, so the time that an inbox record
-// holds identifies a request.
-func (w *world) arrive(m *message) {
-	w.arrivalsMu.Lock()
-	defer w.arrivalsMu.Unlock()
-
-	for len(w.arrivals) > 0 && w.arrivals[len(w.arrivals)-1].at == w.elapsed() && m.via != viaQueue {
-		w.arrivalsMu.Unlock()
-		time.Sleep(time.Microsecond)
-		w.arrivalsMu.Lock()
-	}
-
-	m.at = w.elapsed()
-	m.number = int64(len(w.arrivals) + 1)
-	w.arrivals = append(w.arrivals, m)
-	w.note(opArrive, m.number, "")
-}
-
-// arrivalOf returns the message that a handler was called for.
-func (w *world) arrivalOf(m worker.Message) *message {
-	w.arrivalsMu.Lock()
-	defer w.arrivalsMu.Unlock()
-
-	if number, ok := m.ApplicationProperties["number"].(int64); ok {
-		return w.arrivals[number-1]
-	}
-
-	return bySequence(w.arrivals, m.SequenceNumber, w.elapsed())
 }
 
 // store writes a document as another service would.

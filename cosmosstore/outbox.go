@@ -84,11 +84,12 @@ func (d document) unsent(partition string, now time.Time) (worker.Unsent, bool) 
 	}
 
 	for _, s := range m.Messages {
+		sending := worker.Sending{To: s.To, Name: s.Name, MessageID: s.MessageID, Line: []byte(s.Line)}
 		if m.Unsent && len(m.Left) > 0 && !slices.Contains(m.Left, s.Name) {
-			continue
+			u.Omitted = append(u.Omitted, sending)
+		} else {
+			u.Messages = append(u.Messages, sending)
 		}
-		u.Messages = append(u.Messages,
-			worker.Sending{To: s.To, Name: s.Name, MessageID: s.MessageID, Line: []byte(s.Line)})
 	}
 
 	if committed := timeOf(d.request()["committedAt"]); !committed.IsZero() && !now.IsZero() {

@@ -79,6 +79,8 @@ type Unsent struct {
 	// Left names the messages that could not be sent, for [Outbox.Sent]. The store omits the others
 	// from Messages until all are sent.
 	Left []string
+	// Omitted holds those others, so that a reply can be replayed while another message waits.
+	Omitted []Sending
 	// Replay is how long the messages are kept after they were sent. Replayed is true during that
 	// time: a duplicate request gets the reply again.
 	Replay   time.Duration

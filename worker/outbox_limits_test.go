@@ -95,3 +95,28 @@ func TestReplayReply_DoesNotResendCommands(t *testing.T) {
 		})
 	}
 }
+
+func TestReplayReply_WhileAnotherDestinationIsDown(t *testing.T) {
+	t.Parallel()
+
+	outboxBubble(t, func(e *env) {
+		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			effects, err := orderSending(worker.Outgoing{Name: "ship", To: "stock"}, worker.Reply(m, nil))(ctx, m)
+			return effects.ReplayReply(time.Hour), err
+		})
+
+		w := e.start(sending(e))
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
+		for range 3 {
+			e.sendAll(&azservicebus.Message{MessageID: new("1"), ReplyTo: new("events"), Body: []byte(`{}`)})
+			time.Sleep(time.Minute)
+		}
+		require.Len(e, e.arrivedAt(auditPath), 3)
+
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
+		time.Sleep(10 * time.Minute)
+		require.Len(e, e.arrivedAt("stock"), 1)
+		require.Len(e, e.arrivedAt(auditPath), 3, "the relay does not replay")
+		e.stop(w)
+	})
+}

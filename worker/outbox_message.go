@@ -73,32 +73,41 @@ func (e Effects) Send(messages ...Outgoing) Effects {
 
 // ReplayReply keeps the reply for the given time and sends it again for each duplicate request.
 // Replies are the messages whose Name starts with "reply", as [Reply] sets it; if there are none,
-// those addressed to the request's ReplyTo; if there are none either, all messages.
+// those addressed to the request's ReplyTo; if there are none either, all messages. A reply
+// is replayed as it was stored, so it goes to the first request's address.
 func (e Effects) ReplayReply(keep time.Duration) Effects {
 	e.replay = keep
 	return e
 }
 
-// due returns u with the messages to send now. Once all were sent, those are only the replies; see
-// [Effects.ReplayReply].
+// due returns u with the messages to send now. Once all were sent, those are only the replies.
 func (u Unsent) due(replyTo string) Unsent {
-	if !u.Replayed {
-		return u
+	if u.Replayed {
+		u.Messages = repliesIn(u.Messages, u.Messages, replyTo)
 	}
-
-	replies := slices.DeleteFunc(slices.Clone(u.Messages), func(m Sending) bool {
-		return !strings.HasPrefix(m.Name, replyName)
-	})
-	if len(replies) == 0 {
-		replies = slices.DeleteFunc(slices.Clone(u.Messages), func(m Sending) bool {
-			return !sameEntity(m.To, replyTo)
-		})
-	}
-	if len(replies) > 0 {
-		u.Messages = replies
-	}
-
 	return u
+}
+
+// replaying adds the replies that were already sent to the messages that still wait.
+func (u Unsent) replaying(replyTo string) Unsent {
+	if u.Replay > 0 {
+		u.Messages = append(repliesIn(u.Omitted, slices.Concat(u.Omitted, u.Messages), replyTo), u.Messages...)
+	}
+	return u
+}
+
+// repliesIn returns a copy of the replies in a part of an outbox; see [Effects.ReplayReply].
+func repliesIn(part, outbox []Sending, replyTo string) []Sending {
+	part = slices.Clone(part)
+	for _, isReply := range []func(Sending) bool{
+		func(m Sending) bool { return strings.HasPrefix(m.Name, replyName) },
+		func(m Sending) bool { return sameEntity(m.To, replyTo) },
+	} {
+		if slices.ContainsFunc(outbox, isReply) {
+			return slices.DeleteFunc(part, func(m Sending) bool { return !isReply(m) })
+		}
+	}
+	return part
 }
 
 // A Sending is the stored form of an [Outgoing].

@@ -74,7 +74,7 @@ func (t *transaction) firstSend(ctx context.Context) (*Unsent, error) {
 	if u == nil {
 		return nil, err
 	}
-	return u, t.pipeline.outboxes.send(ctx, *u)
+	return u, t.pipeline.outboxes.send(ctx, u.replaying(t.message.ReplyTo))
 }
 
 // resend retries from the store, because a relay or an operator may have sent or discarded the

@@ -174,6 +174,7 @@ func replaysMessages(f *fixture) {
 	f.succeeds(f.outbox().Sent(f.ctx, u), "partly sent")
 	u, _ = f.pending(c)
 	f.equal(c.Messages[1:], u.Messages, "remaining messages")
+	f.equal(c.Messages[:1], u.Omitted, "omitted messages")
 
 	f.succeeds(f.outbox().Sent(f.ctx, u), "sent")
 	u, ok := f.pending(c)

@@ -119,6 +119,8 @@ func (m *Mem) Sent(ctx context.Context, u worker.Unsent) error {
 		o.LastError = u.LastError
 		o.Messages = slices.DeleteFunc(slices.Clone(o.committed),
 			func(s worker.Sending) bool { return !slices.Contains(u.Left, s.Name) })
+		o.Omitted = slices.DeleteFunc(slices.Clone(o.committed),
+			func(s worker.Sending) bool { return slices.Contains(u.Left, s.Name) })
 	case o.Replay == 0:
 		delete(m.outboxes, at)
 		return nil
@@ -126,6 +128,7 @@ func (m *Mem) Sent(ctx context.Context, u worker.Unsent) error {
 		o.Replayed = true
 		o.expires = time.Now().Add(o.Replay)
 		o.Messages = o.committed
+		o.Omitted = nil
 		o.LastError = ""
 	}
 

@@ -78,6 +78,7 @@ func (d document) record(now time.Time) worker.Record {
 		Outcome:        req["outcome"],
 		Ignored:        stringOf(req["ignored"]),
 		Outbox:         string(req["outbox"]) == "true",
+		ReusableKey:    string(req["reusableKey"]) == "true",
 		Route:          valueOf[map[string]string](req["route"]),
 		Steps:          decodeSteps(valueOf[[]stepMember](req["steps"])),
 		Parts:          valueOf[[]string](req["parts"]),

@@ -38,6 +38,7 @@ type requestMember struct {
 	OutcomeText string `json:"outcomeText,omitempty"`
 	Ignored     string `json:"ignored,omitempty"`
 	Outbox      bool   `json:"outbox,omitempty"`
+	ReusableKey bool   `json:"reusableKey,omitempty"`
 	// Documents is 0 if the message created no documents, so readers skip the lookup.
 	Documents *int `json:"documents,omitempty"`
 	// SequenceNumber is a number, or a string if a float64 would round it, as on partitioned
@@ -97,6 +98,7 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 	r.Parameters = &c.Fingerprint.Parameters
 	r.Outcome = c.Outcome
 	r.Ignored = c.Ignored
+	r.ReusableKey = c.ReusableKey
 	r.Outbox = len(c.Messages) > 0
 	r.EnqueuedAt = timeText(c.EnqueuedAt)
 	if len(c.Outcome) > 0 {

@@ -84,6 +84,9 @@ type Commit struct {
 	// ImpliedRecord is true if the handler asked for no record but its effects need one. A store
 	// writes it if it can, even when it is not configured for inbox records.
 	ImpliedRecord bool
+	// ReusableKey is true if the handler asked for no record, so other messages may have the same
+	// key. It is stored in the record, if one is written.
+	ReusableKey bool
 	// EmbeddedRecords is true if the manifest shows that documents may hold the only copy of an
 	// inbox record. A store then preserves it even if the handler changes such a document without a
 	// read.
@@ -157,6 +160,8 @@ type Record struct {
 	Steps []Step
 	// Route is [Commit.Route]. It is nil for a record that was stored without one.
 	Route map[string]string
+	// ReusableKey is [Commit.ReusableKey].
+	ReusableKey bool
 }
 
 // ordinary reports whether r is not an inbox record but a document that shares the message's id,

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -18,7 +17,7 @@ func (t *transaction) lookFirst(ctx context.Context, g consumer.Gate) *result {
 	// inbox record would not collide with a claim.
 	var res *result
 	switch {
-	case first && (t.pipeline.config.LookFirst || t.mayMissRecord() || t.message.DeliveryCount > 1):
+	case first && (t.alwaysLooks() || t.message.DeliveryCount > 1):
 		res = t.withStore(ctx, g, t.lookUp)
 	case recheck && !t.mustHold() && !t.stage.prepared():
 		res = t.withStore(ctx, g, t.lookForCommit)
@@ -55,12 +54,30 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 	// too.
 	switch {
 	case err == nil:
-		return t.judgeFound(record)
+		if res := t.judgeFound(record); res != nil && (earlier != nil || !t.leftToRun(record, res.judgement)) {
+			return res
+		}
 	case !errors.Is(err, ErrNotFound) && (classify(err).outage() || t.mayMissRecord()):
 		return t.storeFailed(ctx, err)
 	}
 	return nil
 }
+
+// leftToRun reports whether another message's record must not decide before the handler runs. The
+// handler may return WithoutRecord, which compares no keys; any other commit collides with the
+// record. A lookup that only some deliveries make would otherwise change the outcome.
+func (t *transaction) leftToRun(record Record, j Judgement) bool {
+	switch {
+	case record.Claim != nil, j != Duplicate && j != Conflict:
+		return false
+	case record.ReusableKey:
+		return true
+	}
+	return j == Conflict && !t.alwaysLooks()
+}
+
+// alwaysLooks reports whether even the message's first delivery is looked up.
+func (t *transaction) alwaysLooks() bool { return t.pipeline.config.LookFirst || t.mayMissRecord() }
 
 // lookAfter looks up the inbox record after a run that committed nothing. A handler may reject a
 // repeated message because of its own earlier effects, so a record overrides the run's result.
@@ -68,7 +85,11 @@ func (t *transaction) lookAfter(ctx context.Context, res *result) *result {
 	record, err := t.pipeline.find(ctx, t.commit.Partition, t.commit.DocumentID)
 	switch {
 	case err == nil:
-		return cmp.Or(t.judgeFound(record), res)
+		// Other content is neither this message's late write nor, without reads, the run's reason.
+		found := t.judgeFound(record)
+		if found != nil && (found.judgement != Conflict || t.run == nil || t.run.observed().stateful) {
+			return found
+		}
 	case !errors.Is(err, ErrNotFound):
 		return t.storeFailed(ctx, err)
 	}

@@ -133,6 +133,7 @@ func (t *transaction) prepare(effects Effects, messages []Sending) {
 	omit := effects.withoutRecord && t.lease == nil && !effects.resolved
 	c.WithoutRecord = omit && effects.repeatable() && !t.run.observed().stateful
 	c.ImpliedRecord = omit && !c.WithoutRecord
+	c.ReusableKey = omit
 }
 
 // replaceClaim makes the prepared commit complete another attempt's expired claim.

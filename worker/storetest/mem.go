@@ -268,6 +268,7 @@ func newDocument(c worker.Commit, stale bool) document {
 		Outcome:        bytes.Clone(c.Outcome),
 		Stale:          stale,
 		Ignored:        c.Ignored,
+		ReusableKey:    c.ReusableKey,
 		Steps:          slices.Clone(c.Steps),
 		Route:          maps.Clone(c.Route),
 		Outbox:         len(c.Messages) > 0,

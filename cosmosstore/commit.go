@@ -51,6 +51,8 @@ type committer struct {
 	// ownReads are documents that the plan depends on and the handler did not read. If one changes,
 	// the commit is planned again without a new run.
 	ownReads []worker.Read
+	// observed is the latest of them as it is stored.
+	observed readResult
 	// checksDenied is true once a batch with read checks was forbidden.
 	checksDenied bool
 	// receipt is written with the change, unless it is nil.
@@ -142,6 +144,9 @@ func (k *committer) try(ctx context.Context) (*worker.Outcome, error) {
 	if len(k.plan.operations) == 0 {
 		return k.successOutcome(), nil
 	}
+	if err := k.saveReplacedReceipt(ctx); err != nil {
+		return nil, err
+	}
 
 	k.last = k.store.write(ctx, k.conn, k.plan)
 	if k.last.class != done {
@@ -199,6 +204,9 @@ func (k *committer) handleFailure(ctx context.Context) (*worker.Outcome, error) 
 	w := k.last
 	if w.op.inBatch() {
 		k.stats.unconfirmedWrites-- // the response confirms a rollback
+	}
+	if err := k.resolveSkippedVersion(ctx); err != nil || k.planIsNew() {
+		return nil, err
 	}
 
 	switch {

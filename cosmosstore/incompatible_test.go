@@ -13,6 +13,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
 )
 
 func partitionedOn(path string) func(*cosmosdb.ContainerSpec) {
@@ -150,4 +151,23 @@ func TestIncompatible_UntilTTLIsOn(t *testing.T) {
 		require.NoError(e.t, e.store.Ready(e.ctx()))
 		require.True(e.t, e.commit(c).Created)
 	})
+}
+
+func TestIncompatible_HandlerFaultLeavesStoreReady(t *testing.T) {
+	versionedDelete := changes("1", "a", worker.Delete("a", ""))
+	versionedDelete.Version = &worker.Version{Document: "a", Path: "/v", Value: 2}
+	versionedDelete.WithoutRecord = true
+
+	for advice, c := range map[string]worker.Commit{
+		"versioned delete": versionedDelete,
+		"WithoutRecord":    changes("1", "a", worker.Upsert("a", []byte(`{}`))),
+	} {
+		inBubble(t, partitionedByID(), func(e *env) {
+			_, err := e.store.Commit(e.ctx(), c)
+			unstorable := requireAs[*worker.UnstorableError](e.t, err)
+			require.Equal(e.t, reason.InvalidEffects, unstorable.Reason)
+			require.Contains(e.t, unstorable.Detail, advice)
+			require.NoError(e.t, e.store.Ready(e.ctx()))
+		})
+	}
 }

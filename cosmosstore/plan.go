@@ -213,7 +213,8 @@ func inboxRecordID(documentID string) string {
 	return identity.PartDocumentID(documentID, storable.PartInboxRecord)
 }
 
-// checkCommit rejects a commit that does not fit the container.
+// checkCommit rejects a commit that does not fit the container. A MisconfiguredError pauses every
+// message, so it is only for faults that the deployment has to correct, not the handler.
 func (l layout) checkCommit(c worker.Commit) error {
 	if err := storable.Check(c); err != nil {
 		return err
@@ -226,11 +227,7 @@ func (l layout) checkCommit(c worker.Commit) error {
 	needsRecord := len(c.Changes) > 0 || len(c.Documents) == 0 || len(c.Outcome) > 0 || c.Version != nil ||
 		c.Claim != nil || c.PartitionKey() != c.DocumentID
 	if needsRecord && !c.WithoutRecord && !l.inboxRecords {
-		return &worker.MisconfiguredError{
-			Fix: "Set Options.InboxRecords (WORKER_INBOX_RECORD=true), or Changes in app.Program.",
-			Cause: errors.New("cosmosstore: separate inbox records are off, but changes, outcomes, claims, shared " +
-				"partitions and send-only handlers require them"),
-		}
+		return l.noRecordError(c)
 	}
 
 	documents := len(c.Documents) + min(1, len(c.Messages))
@@ -263,6 +260,25 @@ func (l layout) checkCommit(c worker.Commit) error {
 	}
 
 	return nil
+}
+
+// noRecordError returns the error for a commit that needs a separate inbox record while they are
+// off.
+func (l layout) noRecordError(c worker.Commit) error {
+	switch {
+	case !l.byID():
+		return &worker.MisconfiguredError{
+			Fix: "Set Options.InboxRecords (WORKER_INBOX_RECORD=true), or Changes in app.Program.",
+			Cause: errors.New("cosmosstore: separate inbox records are off, but changes, outcomes, claims, shared " +
+				"partitions and send-only handlers require them"),
+		}
+	case c.Claim == nil && len(c.Changes)+len(c.Outcome) > 0:
+		return storable.HandlerFault("effects that need a separate inbox record, for which a container partitioned " +
+			"on /id has no room. Return one change with WithoutRecord, or one new document without an outcome")
+	}
+
+	return incompatibility(fixRecreate, "claims, shared partitions and send-only handlers need separate inbox "+
+		"records, for which a container partitioned on /id has no room")
 }
 
 // checkBounds enforces the service limits, which not every emulator does.

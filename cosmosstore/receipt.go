@@ -133,6 +133,27 @@ func (k *committer) planReceipt() {
 	}
 }
 
+// saveReplacedReceipt saves the receipt of a document that a commit without one overwrites. The
+// write may carry that receipt's effect forward, so its message must not be applied again.
+//
+// A write without an ETag stays a single request. It erases the effect along with the receipt, so a
+// repeat leaves the document as if the message had come after that write.
+func (k *committer) saveReplacedReceipt(ctx context.Context) error {
+	o, l := k.plan.operations[0], k.lookup()
+	if !k.conn.layout.usesReceipts() || k.receipt != nil || o.ETag == "" || o.Kind == worker.ChangePatch {
+		return nil
+	}
+
+	target := k.observed
+	if target.etag() != o.ETag { // the handler has read it, and does not see receipts
+		var err error
+		if target, err = l.current(ctx, o.ID); err != nil {
+			return err
+		}
+	}
+	return l.ensureSaved(ctx, target.receipt())
+}
+
 // findReceipt returns the partition's document and the message's record, either of which may be
 // nil. The document is read first, because receipts move from there to their own partition.
 func (l lookup) findReceipt(ctx context.Context) (readResult, *worker.Record, error) {

@@ -166,3 +166,38 @@ func TestReceipt_ConcurrentCopiesUnderFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestReceipt_SurvivesVersionedWrite(t *testing.T) {
+	upsert := worker.Upsert("a", []byte(`{"n":1,"v":2}`))
+	for name, tt := range map[string]struct {
+		change worker.Change
+		reads  bool
+	}{
+		"upsert after a read": {upsert, true},
+		"upsert":              {upsert, false},
+		"patch after a read":  {worker.Patch("a", worker.Set("/v", 2)), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, partitionedByID(), func(e *env) {
+				e.put("a", "a", `{"n":0,"v":1}`)
+				e.faults.Add(fault.On(history.CreateDocument).Always().Before(fault.Reply(503, 0)))
+				_, err := e.deposit("first")
+				require.Error(e.t, err, "the receipt is not saved")
+				e.faults.Clear()
+
+				c := changes("rename", "a", tt.change)
+				c.Version = &worker.Version{Document: "a", Path: "/v", Value: 2}
+				c.ImpliedRecord, c.WithoutRecord = tt.reads, !tt.reads
+				if tt.reads {
+					state, err := e.store.Read(e.ctx(), "a", "a")
+					require.NoError(e.t, err)
+					c.Reads = []worker.Read{{ID: "a", State: state}}
+				}
+				require.True(e.t, e.commit(c).Created)
+
+				e.requireDeposit("first", worker.Duplicate)
+				require.EqualValues(e.t, 1, e.document("a")["n"])
+			})
+		})
+	}
+}

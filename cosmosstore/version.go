@@ -53,6 +53,28 @@ func (k *committer) resolveVersion(ctx context.Context) error {
 	return k.makePlan(ctx)
 }
 
+// resolveSkippedVersion makes the commit stale if its batch failed on another effect and its
+// versioned patch is outdated. A batch reports only its first failure, and the outcome must not
+// depend on the order of the changes.
+func (k *committer) resolveSkippedVersion(ctx context.Context) error {
+	w, change := k.last, k.versionedChange()
+	failed := w.op.inBatch() && slices.Contains([]class{exists, absent, preconditionFailed, rejected}, w.class)
+	if !failed || change.Kind != worker.ChangePatch || w.index < k.plan.records || k.failedOperation().version != nil {
+		return nil
+	}
+
+	found, err := k.lookup().current(ctx, change.ID)
+	if err != nil {
+		return err
+	}
+	if stale, err := k.reached(ctx, found.body); err != nil || !stale {
+		return err
+	}
+
+	k.state = stateStale
+	return k.makePlan(ctx)
+}
+
 // reached reports whether a document, or its tombstone if content is nil, has the commit's version
 // or a later one.
 func (k *committer) reached(ctx context.Context, content []byte) (bool, error) {
@@ -83,6 +105,7 @@ func (k *committer) observe(ctx context.Context, id string) (worker.Read, error)
 
 	read := worker.Read{ID: id, State: k.conn.layout.stateOf(found)}
 	k.ownReads = append(k.ownReads, read)
+	k.observed = found
 	return read, nil
 }
 
@@ -100,8 +123,8 @@ func (k *committer) planTombstone() error {
 
 	switch {
 	case change.Kind == worker.ChangeDelete && l.byID():
-		return incompatibility(fixRecreate, "a versioned delete needs a tombstone, which the partition key /id does "+
-			"not allow")
+		return storable.HandlerFault("a versioned delete of document %+q, but a container partitioned on /id has no "+
+			"room for its tombstone. Upsert a document that is marked as deleted instead", change.ID)
 	case change.Kind == worker.ChangeDelete:
 		tombstone := l.document(k.plan.partition, id, worker.Document{
 			Type:    typeTombstone,

@@ -167,6 +167,33 @@ func keepsNewest(f *fixture) {
 	}
 }
 
+func ranksStaleFirst(f *fixture) {
+	f.applies("first", "p", worker.Upsert("e", []byte(`{"version":5}`)), worker.Upsert("other", []byte(`{}`)))
+	patch := worker.Patch("e", worker.Set("/version", 4))
+
+	for name, failing := range map[string]worker.Change{
+		"insert":  worker.Insert("other", []byte(`{}`)),
+		"missing": worker.Patch("gone", worker.Set("/n", 1)),
+		"path":    worker.Patch("other", worker.Set("/no/parent", 1)),
+		"etag":    worker.Delete("other", f.state("p", "e").ETag),
+	} {
+		for i, changes := range [][]worker.Change{{patch, failing}, {failing, patch}} {
+			c, rehash := f.change(fmt.Sprint(name, i), "p", changes...)
+			c.Version = &worker.Version{Document: "e", Path: "/version", Value: 4}
+			f.requireJudgement(worker.Stale, c, rehash)
+		}
+	}
+}
+
+func keepsReusableKey(f *fixture) {
+	for _, reusable := range []bool{false, true} {
+		c, rehash := f.change(fmt.Sprint(reusable), "p", worker.Upsert("e", []byte(`{}`)))
+		c.ReusableKey = reusable
+		f.requireJudgement(worker.Created, c, rehash)
+		f.equal(reusable, f.find(c).ReusableKey, "ReusableKey")
+	}
+}
+
 func rejectsChanges(f *fixture) {
 	f.applies("first", "p", worker.Upsert("e", []byte(`{"version":"7","name":"kept"}`)))
 	for name, change := range map[string]worker.Change{

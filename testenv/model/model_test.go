@@ -102,14 +102,13 @@ func (s state) handle(r route, m *message) result {
 		return w.kind == save && a.edit.uncertain(r.style) && s.documents[w.id].Lines.priced()
 	})
 
+	if slices.ContainsFunc(a.writes, func(w write) bool { return w.kind.versioned() }) && s.version >= m.Amount {
+		res.stale = true // only the key is recorded
+		return res
+	}
+
 	for _, w := range a.writes {
 		old, exists := s.documents[w.id]
-		if w.kind.versioned() && s.version >= m.Amount { // stale: only the key is recorded
-			res.stale = true
-			res.documents = s.documents
-			return res
-		}
-
 		if w.kind == insert && exists || w.kind == patchIfBelow && old.N >= m.Amount {
 			outcomes := map[verb]outcome{"": conditionFailed, reject: conditionRejected, ignore: completed}
 			return result{outcome: outcomes[a.otherwise], refusable: res.refusable}

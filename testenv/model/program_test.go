@@ -293,13 +293,16 @@ func (d dice) commit(f features, r route) action {
 		a.writes = append(a.writes, write{increment, total})
 	}
 
-	// At most one write can fail, since the precedence between several failures is unspecified.
+	// A stale version overrides any failure. The precedence between other failures is unspecified.
 	if d.percent(40) {
 		versioned := write{oneOf(d, upsertVersion, upsertVersion, patchVersion, removeVersion), view}
 		w := oneOf(d, versioned, versioned, write{insert, oneOf(d, accounts...)}, write{patchIfBelow, total})
 		a.writes = append(slices.DeleteFunc(a.writes, func(other write) bool { return other.id == w.id }), w)
 		if w != versioned {
 			a.otherwise = oneOf(d, reject, reject, reject, ignore, ignore, ignore, "")
+		}
+		if w != versioned && versioned.kind == patchVersion {
+			a.writes = append(a.writes, versioned)
 		}
 	}
 

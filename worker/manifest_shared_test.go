@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/testenv/fault"
+	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/storetest"
 )
@@ -153,5 +155,24 @@ func TestNew_WarnsOnceWithoutManifest(t *testing.T) {
 			ofWorker, ofCommitter := warnings(tt.config, tt.store)
 			require.Equal(b, [2]int{tt.worker, tt.committer}, [2]int{ofWorker, ofCommitter}, "case %d", i)
 		}
+	})
+}
+
+func TestDelete_IsNotUndoneByLateCreateWithSeparateRecord(t *testing.T) {
+	t.Parallel()
+
+	withBank(t, func(b *bank) {
+		booking := worker.Create(worker.Document{Type: "booking", Content: []byte(`{}`)})
+		bookings := b.source(worker.Config{}, true, returning(booking, nil))
+		faults := b.env.Services.Faults
+		faults.Add(fault.On(history.ExecuteBatch).Before(fault.Wait(40 * time.Second)))
+
+		began := time.Now()
+		require.Equal(b, worker.Created, bookings.Process(b.Context(), received("p", `{}`)).Judgement)
+		require.WithinRange(b, time.Now(), began.Add(time.Second), began.Add(30*time.Second), "a retry has committed")
+		b.write(worker.Delete("p", ""))
+
+		time.Sleep(time.Minute)
+		require.Nil(b, b.stored("p"))
 	})
 }

@@ -93,7 +93,12 @@ func (c *checker) explains(s state, t trace) bool {
 		return want.refusable
 	}
 
+	// A conflict shows only once the handler returns, because it may ask for no record.
+	conflicts := want.outcome == contentConflict
 	want = s.handle(c.routes[t.route], t.message)
+	if conflicts && want.outcome == t.outcome && (t.outcome == handlerError || t.outcome == handlerPanic) {
+		return true
+	}
 
 	return want.repeatable && t.outcome == completed && maps.Equal(want.documents, s.documents)
 }

@@ -30,18 +30,19 @@ type claimMember struct {
 type stepMember struct {
 	Name   string `json:"name"`
 	Result string `json:"result,omitempty"`
+	Within string `json:"within,omitempty"`
 }
 
 func encodeSteps(steps []worker.Step) (members []stepMember) {
 	for _, s := range steps {
-		members = append(members, stepMember{Name: s.Name, Result: string(s.Result)})
+		members = append(members, stepMember{Name: s.Name, Result: string(s.Result), Within: s.Within})
 	}
 	return members
 }
 
 func decodeSteps(members []stepMember) (steps []worker.Step) {
 	for _, m := range members {
-		step := worker.Step{Name: m.Name}
+		step := worker.Step{Name: m.Name, Within: m.Within}
 		if m.Result != "" {
 			step.Result = []byte(m.Result)
 		}

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
 
 	"github.com/orderworker/orderworker/internal/textfmt"
@@ -98,8 +99,8 @@ func (e *InDoubtError) Error() string { return textfmt.ErrorText(e.Err) }
 func (e *InDoubtError) Unwrap() error { return e.Err }
 
 // InDoubt marks an error after which an external call may have taken effect, such as a lost
-// response. Any other error means that nothing happened, and releases the claim. It can be combined
-// with [RetryAfter], and returns nil if err is nil.
+// response. A timeout counts as one without it. Any other error means that nothing happened, and
+// releases the claim. It can be combined with [RetryAfter], and returns nil if err is nil.
 func InDoubt(err error) error {
 	if err == nil {
 		return nil
@@ -110,6 +111,17 @@ func InDoubt(err error) error {
 func isInDoubt(err error) bool {
 	_, ok := errors.AsType[*InDoubtError](err)
 	return ok
+}
+
+// timedOut reports whether a call gave up waiting, so that its request may have arrived. A timeout
+// while connecting precedes the request, and a store's is not about an external call.
+func timedOut(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" || isStoreError(err) {
+		return false
+	}
+
+	var timeout interface{ Timeout() bool }
+	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout()
 }
 
 // A ClaimRecord is the claim in an inbox record that is in progress.

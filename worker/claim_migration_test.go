@@ -8,6 +8,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
@@ -105,5 +106,48 @@ func TestMigration_MergedPartitionDoesNotHideStep(t *testing.T) {
 		r := b.replica(b.topUp(nil)).Process(b.Context(), walletMessage())
 		require.False(b, r.Committed())
 		require.Equal(b, reason.StepSkipped, r.Reason)
+	})
+}
+
+// afterOverlap returns a copy of the wallet message that was enqueued after the overlap.
+func afterOverlap() *azservicebus.ReceivedMessage {
+	m := walletMessage()
+	m.EnqueuedTime = new(time.Now().Add(2 * time.Hour))
+	return m
+}
+
+func TestMigration_ResubmittedCopyStaysCovered(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		b.migratePartition(func() {
+			b.process("1", followedBy(b.topUp(nil), returning(worker.Effects{}, errors.New("next step failed"))))
+		})
+
+		resubmitted := afterOverlap()
+		resubmitted.ApplicationProperties[manifest.PropertyFirstEnqueuedAt] = time.Now()
+		require.True(b, b.replica(b.topUp(nil)).Process(b.Context(), resubmitted).Committed())
+		b.requireTopUpInNewPartition()
+	})
+}
+
+func TestMigration_EarlierClaimDoesNotCommitBesideCurrentRecord(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		b.config.Program = "bank"
+		b.config.Manifest.Source = "orders"
+		_, err := b.committer().Commit(b.Context(), requestWithKey("register"), returning(worker.Ignore(""), nil))
+		require.NoError(b, err)
+		b.process("1", followedBy(b.topUp(nil), returning(worker.Effects{}, errors.New("next step failed"))))
+
+		b.config.Admission.Consumer = "renamed"
+		migration := worker.Migration{Reason: "test", Overlap: time.Hour}
+		require.NoError(b, worker.MigrateManifest(b.Context(), b.config, b.open(), migration))
+
+		p := b.replica(b.topUp(nil))
+		require.Equal(b, worker.Created, p.Process(b.Context(), afterOverlap()).Judgement)
+		require.NotEqual(b, worker.Created, p.Process(b.Context(), walletMessage()).Judgement)
+		b.requireBalance("a", 10)
 	})
 }

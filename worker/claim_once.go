@@ -21,6 +21,8 @@ type Step struct {
 	Name string
 	// Result is the JSON result, or nil if the call began and its outcome is unknown.
 	Result []byte
+	// Within names the step whose function called Once for this one, if any.
+	Within string
 }
 
 func exportSteps(recorded []steps.Step) (all []Step) {
@@ -61,11 +63,11 @@ func (r Record) PendingStep() string {
 // see also [ClaimConfig.OnceOnly].
 //
 // The intent is recorded before fn is called. An error from fn means that nothing happened, unless
-// it is marked [InDoubt] or ctx has ended. An intent without a result goes to the [Reconciler] or
-// the [ClaimPolicy].
+// it is marked [InDoubt], is a timeout, or ctx has ended. An intent without a result goes to the
+// [Reconciler] or the [ClaimPolicy].
 //
 // The name identifies the call: a second Once with the same name gets the first one's result, so
-// calls in a loop need a name each.
+// calls in a loop need a name each. fn may itself call Once, with the context that it is given.
 //
 // A later run may read other state and take a branch without the step. It must then call
 // [OnceResult] and deal with the call that was made, or the message is dead-lettered as
@@ -85,7 +87,7 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 		return value, fmt.Errorf("worker: Once requires a UTF-8 name of 1 to %d bytes", maxStepName)
 	}
 
-	result, err := u.step(ctx, name, func() (any, error) { return fn(ctx) })
+	result, err := u.step(ctx, name, func() (any, error) { return fn(context.WithValue(ctx, stepKey{}, name)) })
 	if err != nil {
 		return value, err
 	}
@@ -149,10 +151,14 @@ func decodeResult[T any](ledger *steps.Ledger, name string, result []byte) (valu
 	return value, nil
 }
 
+// stepKey is the context key for the name of the step that is being called.
+type stepKey struct{}
+
 // step returns the recorded result of a step, calling fn if there is none.
 func (u *run) step(ctx context.Context, name string, fn func() (any, error)) ([]byte, error) {
 	l := u.lease
-	result, err := l.ledger.Begin(name)
+	within, _ := ctx.Value(stepKey{}).(string)
+	result, err := l.ledger.Begin(name, within)
 	switch {
 	case errors.Is(err, steps.ErrClosed):
 		return nil, ErrClaimLost
@@ -179,7 +185,7 @@ func (u *run) step(ctx context.Context, name string, fn func() (any, error)) ([]
 
 	value, err := fn()
 	if err != nil {
-		if !isInDoubt(err) && ctx.Err() == nil {
+		if !isInDoubt(err) && !timedOut(err) && ctx.Err() == nil {
 			l.ledger.Undo(name)
 		}
 		return nil, err

@@ -32,8 +32,11 @@ type overlap struct {
 }
 
 // covers goes by enqueue time, so a backlog or a dead letter stays protected however late it is
-// processed.
+// processed or resubmitted.
 func (o overlap) covers(m *azservicebus.ReceivedMessage) bool {
+	if first, ok := m.ApplicationProperties[manifest.PropertyFirstEnqueuedAt].(time.Time); ok && !first.After(o.until) {
+		return true
+	}
 	if m.EnqueuedTime == nil {
 		return o.err == nil
 	}
@@ -84,6 +87,8 @@ type earlierLocation struct {
 	key       identity.Key
 	partition string
 	err       error // why the location is unknown
+	// superseded is true if it holds a claim although the key has a record under the current settings.
+	superseded bool
 }
 
 func (g *manifestGuard) earlierLocations(m *azservicebus.ReceivedMessage) []earlierLocation {

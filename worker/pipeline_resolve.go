@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,7 +22,22 @@ import (
 //
 // If done is false, the message can be processed again, and completed steps keep their results. The
 // result then has neither a Cause nor a Judgement.
+//
+// For a handler that uses Once, prefer [Pipeline.ResolveStep]. A call of Resolve that is repeated
+// after the handler has resumed applies to the next step.
 func (p *Pipeline) Resolve(ctx context.Context, m *azservicebus.ReceivedMessage, done bool, outcome []byte) Result {
+	return p.ResolveStep(ctx, m, "", done, outcome)
+}
+
+// ResolveStep is [Pipeline.Resolve] with a finding about one [Once] step. Other steps in doubt stay
+// so. If this one is not in doubt, it changes nothing and returns [CauseInvalidEffects].
+func (p *Pipeline) ResolveStep(
+	ctx context.Context,
+	m *azservicebus.ReceivedMessage,
+	step string,
+	done bool,
+	outcome []byte,
+) Result {
 	t, preview := p.preview(ctx, m)
 	if preview.Judgement != ClaimExpired {
 		return preview
@@ -29,11 +45,16 @@ func (p *Pipeline) Resolve(ctx context.Context, m *azservicebus.ReceivedMessage,
 
 	t.lookedUp()
 	expired := preview.Outcome.Existing
+	recorded := expired.history().Steps
+	concerned := func(s steps.Step) bool { return s.Pending() && (step == "" || s.Name == step) }
+
 	switch {
+	case step != "" && !slices.ContainsFunc(recorded, concerned):
+		return invalidFinding(preview, fmt.Sprintf("Step %q is not in doubt. Nothing was changed.", step))
 	case !done:
-		return t.export(t.rewriteClaim(ctx, expired.Claim, steps.Completed(expired.history().Steps)))
-	case expired.PendingStep() != "" || !expired.InDoubt():
-		return t.resumeSteps(ctx, m, preview, outcome)
+		return t.export(t.rewriteClaim(ctx, expired.Claim, slices.DeleteFunc(recorded, concerned)))
+	case step != "" || expired.PendingStep() != "" || !expired.InDoubt():
+		return t.resumeSteps(ctx, m, preview, cmp.Or(step, expired.PendingStep()), outcome)
 	}
 
 	t.beginRun(nil)
@@ -44,24 +65,29 @@ func (p *Pipeline) Resolve(ctx context.Context, m *azservicebus.ReceivedMessage,
 	return t.export(t.write(ctx))
 }
 
-// resumeSteps records the result of the pending step, and runs the handler if no other is pending.
+// invalidFinding returns a preview as the result for a finding that does not fit the claim.
+func invalidFinding(preview Result, detail string) Result {
+	preview.Cause = CauseInvalidEffects
+	preview.Reason = reason.InvalidEffects
+	preview.Detail = detail
+	return preview
+}
+
+// resumeSteps records the result of a pending step, and runs the handler if no other is pending.
 func (t *transaction) resumeSteps(
 	ctx context.Context,
 	m *azservicebus.ReceivedMessage,
 	preview Result,
+	pending string,
 	supplied []byte,
 ) Result {
 	expired := preview.Outcome.Existing
-	pending := expired.PendingStep()
 	history := steps.History{Steps: expired.history().Steps, Supplied: []string{pending}}
-	if i := slices.IndexFunc(history.Steps, steps.Step.Pending); i >= 0 {
+	if i := slices.IndexFunc(history.Steps, func(s steps.Step) bool { return s.Pending() && s.Name == pending }); i >= 0 {
 		if len(supplied) > MaxOutcome || !json.Valid(supplied) {
-			preview.Cause = CauseInvalidEffects
-			preview.Reason = reason.InvalidEffects
-			preview.Detail = fmt.Sprintf(
+			return invalidFinding(preview, fmt.Sprintf(
 				"Give the result of step %q as the outcome: one JSON value of at most %d bytes, or null.",
-				pending, MaxOutcome)
-			return preview
+				pending, MaxOutcome))
 		}
 		history.Steps[i].Result = supplied
 	}

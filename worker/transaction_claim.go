@@ -233,7 +233,7 @@ func (t *transaction) checkSkipped(res *result) *result {
 }
 
 // mayHaveActed reports whether a run with the result res, which may be nil, may have had an
-// external effect. An error that the handler returns means that it had none.
+// external effect. An error that the handler returns means that it had none, except a timeout.
 func mayHaveActed(res *result) bool {
 	if res == nil {
 		return true
@@ -243,7 +243,7 @@ func mayHaveActed(res *result) bool {
 	case CauseHandlerPanic, CauseHandlerTimeout, CauseLockLost, CauseStopped, CauseInProgress, CauseInvalidEffects:
 		return true
 	}
-	return isInDoubt(res.err)
+	return isInDoubt(res.err) || timedOut(res.err)
 }
 
 // unclaimRecordless gives up the claim of a prepared run that asked for no record and has made no

@@ -29,12 +29,30 @@ func (t *transaction) findRecord(ctx context.Context) (Record, *earlierLocation,
 		case err != nil:
 			return Record{}, nil, err
 		case !record.ordinary() && !p.manifest.foreign(&record):
+			if l.superseded, err = t.supersedes(ctx, l, record); err != nil {
+				return Record{}, nil, err
+			}
 			return record, &l, nil
 		}
 	}
 
 	record, err := p.find(ctx, t.commit.Partition, t.commit.DocumentID)
 	return record, nil, err
+}
+
+// supersedes reports whether an unfinished claim at an earlier location has a counterpart at the
+// current one, which a copy from after the overlap may have left. Both could otherwise commit.
+func (t *transaction) supersedes(ctx context.Context, l earlierLocation, earlier Record) (bool, error) {
+	c := t.commit
+	if earlier.Claim == nil || l.key == c.Key && l.partition == c.Partition {
+		return false, nil
+	}
+
+	record, err := t.pipeline.find(ctx, c.Partition, c.DocumentID)
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil && !record.ordinary() && record.Attempt != earlier.Attempt, err
 }
 
 // relocate points the transaction at an earlier location, so that the message is judged, claimed
@@ -50,9 +68,9 @@ func (t *transaction) relocate(l earlierLocation) {
 }
 
 // strands reports whether a run at an earlier location would miss the documents that the current
-// settings give the message. A partition that is the message's own has none.
+// settings give the message, or its record there. A partition that is the message's own has none.
 func (t *transaction) strands(l earlierLocation) bool {
-	return l.partition != t.commit.Partition && t.commit.Partition != t.commit.DocumentID
+	return l.superseded || l.partition != t.commit.Partition && t.commit.Partition != t.commit.DocumentID
 }
 
 // sibling returns another transaction for the same message and location, ready to write a claim.
@@ -88,8 +106,8 @@ func (t *transaction) moveClaim(ctx context.Context, record Record, from earlier
 			return res
 		default:
 			return judged.as(CauseConflict, reason.StepSkipped, fmt.Sprintf(
-				"Step %q was completed in this message's former partition, but its new partition has another record "+
-					"for the key. Nothing was committed. Reverse the call and discard this message.",
+				"Step %q was completed for this message before the migration, but the key has another record under "+
+					"the current settings. Nothing was committed. Reverse the call and discard this message.",
 				recorded[0].Name))
 		}
 	}

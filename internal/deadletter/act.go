@@ -104,6 +104,8 @@ func (a *attempt) allowed(ctx context.Context) bool {
 		return a.setResult(Refused, offer.Refused+" If it was given a new key on purpose, add --new-key.")
 	case offer.Refused != "":
 		return a.setResult(Refused, offer.Refused)
+	case a.step.Action == Resolve && !a.identifiesStep(ctx):
+		return false
 	case offer.Warning != "" && !a.Command.Choice.Acknowledged && v.Kind != OtherProgram: // --i-know covers that
 		return a.setResult(Refused, offer.Warning+" Add --accept-warning to continue.")
 	}
@@ -220,25 +222,6 @@ func (a *attempt) reprocess(ctx context.Context, l *DeadLetter) bool {
 	return a.setResult(Rejected, detailOf(result))
 }
 
-// resolve settles a claim. The pipeline rechecks that the claim has expired.
-func (a *attempt) resolve(ctx context.Context) bool {
-	found := a.Command.Choice.Resolution
-	result := a.pipeline.Resolve(ctx, a.item.DeadLetter.Received(), found.Done, found.Outcome)
-	a.out.RetryAfter = result.RetryAfter
-	switch {
-	case found.Done && result.Committed() && result.HandlerRuns > 0:
-		return a.setResult(Resolved, "The handler continued with this result, and its documents are stored.")
-	case found.Done && result.Committed():
-		return a.setResult(Resolved, "The call is recorded as done. No documents were stored.")
-	case !found.Done && result.Cause == 0 && result.Judgement == 0:
-		return a.setResult(Freed, "The call is recorded as not done. The dead letter was kept: reprocess it.")
-	case result.Cause == worker.CauseUnavailable:
-		return a.setResult(StoreDown, detailOf(result))
-	}
-
-	return a.setResult(Rejected, "The message was not committed. "+detailOf(result))
-}
-
 func detailOf(r worker.Result) string {
 	switch {
 	case r.Detail != "" && r.Reason != "":
@@ -321,6 +304,7 @@ func (a *attempt) newEntry() Entry {
 	e := a.Reviewer.newEntry(a.Command, step)
 	e.Origin = a.Command.Origin
 	e.SentHash = a.sentHash()
+	e.Step = a.resolvedStep()
 
 	return e
 }

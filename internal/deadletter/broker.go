@@ -50,8 +50,8 @@ type Pipeline interface {
 	Preview(ctx context.Context, m *azservicebus.ReceivedMessage) worker.Result
 	// Process runs the handler and commits its effects.
 	Process(ctx context.Context, m *azservicebus.ReceivedMessage) worker.Result
-	// Resolve ends a claim that has expired.
-	Resolve(ctx context.Context, m *azservicebus.ReceivedMessage, done bool, outcome []byte) worker.Result
+	// ResolveStep records a finding in a claim that has expired.
+	ResolveStep(ctx context.Context, m *azservicebus.ReceivedMessage, step string, done bool, outcome []byte) worker.Result
 	// Lookup returns a message's key and record, even if its body is invalid. It returns a
 	// [*reason.Refusal] if there is no key, and [worker.ErrNotFound] if nothing is stored.
 	Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) (identity.Key, worker.Record, error)

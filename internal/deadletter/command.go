@@ -46,6 +46,8 @@ type Choice struct {
 	UnknownProgram bool `json:"unknownProgram,omitempty"`
 	// Program names another program whose messages may be discarded.
 	Program string `json:"-"`
+	// Migrated is true if a resubmitted copy must keep its original's enqueue time. The review sets it.
+	Migrated bool `json:"-"`
 	// Resolution is the input to [Resolve].
 	Resolution Resolution `json:"-"`
 	// Restoring allows resubmitting an archived message that the worker will dead-letter again.
@@ -78,6 +80,8 @@ func ParseTTL(text string) (TTL, error) {
 
 // A Resolution is the operator's finding about an interrupted external call.
 type Resolution struct {
+	// Step names the call. It may be empty if no other can be meant.
+	Step string
 	// Done is true if the call succeeded. Outcome is then its result as JSON.
 	Done    bool
 	Outcome []byte

@@ -50,6 +50,8 @@ type Entry struct {
 	PlanStep
 	// SentHash is the SHA-256 of an imported message, without the properties that a resubmit adds.
 	SentHash string `json:"sentHash,omitempty"`
+	// Step is the call that a [Resolve] is about, if the handler names its calls.
+	Step string `json:"step,omitempty"`
 	// ReplacedBy is the document ID of the edited message that was applied in place of this one.
 	ReplacedBy string `json:"replacedBy,omitempty"`
 	// ReplacedIn is that message's partition, if its key does not determine it.

@@ -102,11 +102,11 @@ type takeoverPipeline struct {
 	takeOver func()
 }
 
-func (p takeoverPipeline) Resolve(
-	ctx context.Context, m *azservicebus.ReceivedMessage, done bool, outcome []byte,
+func (p takeoverPipeline) ResolveStep(
+	ctx context.Context, m *azservicebus.ReceivedMessage, step string, done bool, outcome []byte,
 ) worker.Result {
 	p.takeOver()
-	return p.Pipeline.Resolve(ctx, m, done, outcome)
+	return p.Pipeline.ResolveStep(ctx, m, step, done, outcome)
 }
 
 func TestResolve_RejectsOtherStates(t *testing.T) {
@@ -202,4 +202,54 @@ func TestOfferOf_RestoresClaimInDoubtToQueue(t *testing.T) {
 	require.Contains(t, refusal(deadletter.Resubmit, false), "Resolve the claim first")
 	require.Contains(t, refusal(deadletter.Reprocess, true), "--as resubmit")
 	require.Empty(t, refusal(deadletter.Resubmit, true))
+}
+
+// calling returns a handler whose steps are all in doubt. It stops at the first unless all is true.
+func calling(ctx context.Context, all bool, names ...string) func(worker.Message) error {
+	return func(m worker.Message) (failed error) {
+		for _, name := range names {
+			_, err := worker.Once(ctx, m, name, func(context.Context) (string, error) { return "", inDoubt(m) })
+			if failed = errors.Join(failed, err); failed != nil && !all {
+				break
+			}
+		}
+		return failed
+	}
+}
+
+func resolveStep(step string, done bool, outcome string) deadletter.Command {
+	c := resolve(done, outcome)
+	c.Choice.Resolution.Step = step
+	return c
+}
+
+func TestResolve_RepeatedFindingDoesNotApplyToNextStep(t *testing.T) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		next := calling(t.Context(), false, "charge", "print")
+		w.claims(t, &next)
+		w.pipeline.Process(t.Context(), deadletter.Parse(encode(t, message("m", `{}`))).Received())
+		letter := w.deadLetter("ClaimExpired", message("m", `{}`))
+
+		require.Contains(t, w.act(resolve(true, `"ch_1"`), letter)[0].Detail, "another step may be in doubt now")
+		require.Contains(t, w.act(resolve(true, `"ch_1"`), letter)[0].Detail, "--step print")
+		require.Contains(t, w.act(resolveStep("charge", true, `"ch_1"`), letter)[0].Detail, "not in doubt")
+		require.Equal(t, []string{"print"}, w.list(deadletter.Filter{})[0].Verdict.PendingSteps)
+
+		require.Equal(t, deadletter.Resolved, w.act(resolveStep("print", true, `"label"`), letter)[0].Result)
+	})
+}
+
+func TestResolve_SeveralStepsNeedOneFindingEach(t *testing.T) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		next := calling(t.Context(), true, "print", "charge")
+		w.claims(t, &next)
+		w.pipeline.Process(t.Context(), deadletter.Parse(encode(t, message("m", `{}`))).Received())
+		letter := w.deadLetter("ClaimExpired", message("m", `{}`))
+
+		require.Contains(t, w.list(deadletter.Filter{})[0].ClaimAdvice, `The step "charge" is in doubt`)
+		require.Equal(t, deadletter.Refused, w.act(resolve(false, ""), letter)[0].Result)
+
+		require.Equal(t, deadletter.Freed, w.act(resolveStep("print", false, ""), letter)[0].Result)
+		require.Equal(t, []string{"charge"}, w.list(deadletter.Filter{})[0].Verdict.PendingSteps)
+	})
 }

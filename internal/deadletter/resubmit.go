@@ -90,7 +90,7 @@ func (r *Reviewer) queueEnd(ctx context.Context) (int64, error) {
 func (a *attempt) resubmit(ctx context.Context) bool {
 	detail, from := "", a.end.Load()
 	err := a.send(ctx, false)
-	if errors.Is(err, ErrTooLarge) {
+	if errors.Is(err, ErrTooLarge) && !a.migrated() {
 		detail = "The resubmit count was omitted to keep the copy within the size limit."
 		err = a.send(ctx, true)
 	}
@@ -124,8 +124,17 @@ func (a *attempt) resubmit(ctx context.Context) bool {
 	return a.notSeen(unclear)
 }
 
+// migrated reports whether the message may have a record under replaced settings.
+func (a *attempt) migrated() bool {
+	first := a.item.DeadLetter.firstEnqueuedAt()
+	return !first.IsZero() && !first.After(a.settings.OverlapUntil)
+}
+
 func (a *attempt) send(ctx context.Context, plain bool) error {
-	encoded, err := Copy(a.item.DeadLetter, a.Command.Choice, time.Now(), plain)
+	choice := a.Command.Choice
+	choice.Migrated = a.migrated()
+
+	encoded, err := Copy(a.item.DeadLetter, choice, time.Now(), plain)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/orderworker/orderworker/internal/deadletter/wire"
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -50,9 +51,12 @@ func Copy(l *DeadLetter, c Choice, now time.Time, plain bool) ([]byte, error) {
 
 	if !plain {
 		n, _ := l.resubmitCount()
-		added, _ := (&amqp.Message{ApplicationProperties: map[string]any{
-			PropertyResubmitCount: int32(n + 1), PropertyResubmitAt: now,
-		}}).MarshalBinary()
+		values := map[string]any{PropertyResubmitCount: int32(n + 1), PropertyResubmitAt: now}
+		if c.Migrated {
+			values[manifest.PropertyFirstEnqueuedAt] = l.firstEnqueuedAt()
+		}
+
+		added, _ := (&amqp.Message{ApplicationProperties: values}).MarshalBinary()
 		own, _ := wire.Split(added)
 		entries, _ := wire.Entries(own[0].Content)
 		properties = append(properties, entries...)
@@ -96,7 +100,15 @@ func appendProperties(out []byte, s wire.Section, p *amqp.MessageProperties, ttl
 
 // resubmitProperty reports whether a resubmit has written an application property.
 func resubmitProperty(name string) bool {
-	return name == PropertyResubmitCount || name == PropertyResubmitAt
+	return name == PropertyResubmitCount || name == PropertyResubmitAt || name == manifest.PropertyFirstEnqueuedAt
+}
+
+// firstEnqueuedAt returns when the message, or the original of a resubmitted copy, was enqueued.
+func (l *DeadLetter) firstEnqueuedAt() time.Time {
+	if first, ok := l.Message.ApplicationProperties[manifest.PropertyFirstEnqueuedAt].(time.Time); ok {
+		return first
+	}
+	return l.EnqueuedAt
 }
 
 // deadLetterProperty reports whether an application property was written when a message was

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -362,4 +363,16 @@ func TestImport_DetectsDroppedSecondEdit(t *testing.T) {
 			require.Equal(t, want, out.Result, out.Detail)
 		}
 	})
+}
+
+func TestCopy_KeepsFirstEnqueueTimeAfterMigration(t *testing.T) {
+	l := encodedMessage(t, &amqp.Message{})
+	l.EnqueuedAt = noon.Add(-time.Hour)
+	first := copied(t, l, deadletter.Choice{Migrated: true}, false)
+	require.Equal(t, l.EnqueuedAt.Local(), first.ApplicationProperties[manifest.PropertyFirstEnqueuedAt])
+
+	again := encodedMessage(t, first)
+	again.EnqueuedAt = noon
+	second := copied(t, again, deadletter.Choice{Migrated: true}, false)
+	require.Equal(t, l.EnqueuedAt.Local(), second.ApplicationProperties[manifest.PropertyFirstEnqueuedAt])
 }

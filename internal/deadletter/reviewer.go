@@ -192,18 +192,6 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 	v.Detail += " " + item.Absence
 }
 
-func claimAdvice(m worker.Message, claim worker.Record) string {
-	if step := claim.PendingStep(); step != "" {
-		return fmt.Sprintf("The step %q is in doubt. Look for its idempotency key %s in the external system. "+
-			"If you resolve it as done, the handler continues with your result and stores its documents.",
-			step, idempotencyKeys(m, step))
-	}
-
-	return fmt.Sprintf("Look for the idempotency key %s in the external system, where NAME is the handler's name "+
-		"for the call. The handler does not use worker.Once, so resolving it as done stores no documents.",
-		idempotencyKeys(m, "NAME"))
-}
-
 // idempotencyKeys names the key of a call, and the deprecated form if that differs. The review
 // cannot know which one the handler sent, and a search for the wrong one would find no charge.
 func idempotencyKeys(m worker.Message, name string) string {

@@ -127,6 +127,8 @@ type Verdict struct {
 	Gone bool
 	// Resumable is true, for ClaimExpired, if every external call of the attempt has its result.
 	Resumable bool
+	// PendingSteps names the calls of the attempt that have no result.
+	PendingSteps []string
 	// Obstacle is why reprocessing a NeverApplied message is expected to fail again, if it is.
 	Obstacle Obstacle
 	// StoredHash and ArrivedHash use the stored fingerprint parameters, or the configured ones if
@@ -190,6 +192,7 @@ func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 		v.MissingParts = e.MissingParts
 		v.Outcome = e.Outcome
 		v.Resumable = v.Kind == ClaimExpired && !e.InDoubt()
+		v.PendingSteps = pendingSteps(*e)
 		if e.Fingerprint != nil {
 			v.StoredHash = e.Fingerprint.Hash
 		}

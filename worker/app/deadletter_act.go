@@ -92,7 +92,7 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 	t := task{verbose: true}
 	t.Command.Action = a
 	choice := &t.Command.Choice
-	var found, outcome string
+	var found, outcome, step string
 	var iKnow bool
 	c := &cobra.Command{
 		Use:   string(a) + " SEQUENCE...",
@@ -114,6 +114,7 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 				if choice.Resolution, err = deadletter.ParseResolution(found, outcome); err != nil {
 					return usageErrorf("--as, --outcome: %w", err)
 				}
+				choice.Resolution.Step = step
 			}
 
 			for _, n := range slices.Sorted(maps.Keys(numbers)) {
@@ -134,6 +135,7 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 		c.Flags().StringVar(&found, "as", "", "whether the external call succeeded: done or not-done")
 		c.Flags().
 			StringVar(&outcome, "outcome", "", "with --as done, the call's result as text or JSON")
+		c.Flags().StringVar(&step, "step", "", "the worker.Once step that you checked; needed if another could be meant")
 	case deadletter.Discard:
 		c.Flags().
 			StringVar(&choice.Program, "program", "", "discard this other program's messages unchecked; needs --i-know")

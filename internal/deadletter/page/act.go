@@ -127,6 +127,7 @@ func commandOf(r *http.Request, action deadletter.Action) (c deadletter.Command,
 	if action == deadletter.Resolve {
 		outcome := strings.TrimSpace(r.PostForm.Get("outcome"))
 		c.Choice.Resolution, err = deadletter.ParseResolution(r.PostForm.Get("found"), outcome)
+		c.Choice.Resolution.Step = r.PostForm.Get("step")
 	} else {
 		c.Choice.NewTTL, err = deadletter.ParseTTL(r.PostForm.Get("ttl"))
 	}

@@ -51,6 +51,8 @@ type offer struct {
 	deadletter.Offer
 	Path    string
 	Verdict deadletter.Kind
+	// Steps are the calls that a resolution may be about.
+	Steps []string
 	// NeedsTTL is true if the form must ask for a new time to live.
 	NeedsTTL bool
 	// NeedsProgram is true if the operator must confirm that the message belongs to this program.
@@ -221,7 +223,7 @@ func (s *source) offers(ctx context.Context, p messagePage) []offer {
 
 // offerWithFields returns an action with the fewest extra fields that make it available.
 func (s *source) offerWithFields(action deadletter.Action, p messagePage) offer {
-	o := offer{Path: p.Path, Verdict: p.Item.Verdict.Kind}
+	o := offer{Path: p.Path, Verdict: p.Item.Verdict.Kind, Steps: p.Item.Verdict.PendingSteps}
 	ttl := deadletter.TTL(time.Hour)
 
 	for _, c := range []deadletter.Choice{

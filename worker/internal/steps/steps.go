@@ -24,6 +24,8 @@ type Step struct {
 	Name string
 	// Result is nil if the call began and its outcome is unknown.
 	Result []byte
+	// Within names the step whose function began this one, if any.
+	Within string
 }
 
 // Pending reports whether the step has no result.
@@ -98,8 +100,8 @@ func (l *Ledger) Adopt(h History) {
 }
 
 // Begin returns the result of a step. If there is none, it records the intent to make the call,
-// which stays in doubt until [Ledger.Finish] or [Ledger.Undo].
-func (l *Ledger) Begin(name string) ([]byte, error) {
+// which stays in doubt until [Ledger.Finish] or [Ledger.Undo]. within is as in [Step].
+func (l *Ledger) Begin(name, within string) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -112,6 +114,7 @@ func (l *Ledger) Begin(name string) ([]byte, error) {
 	h := &l.history
 	switch i := h.index(name); {
 	case i >= 0 && !h.Steps[i].Pending():
+		l.knowNested(name)
 		return h.Steps[i].Result, nil
 	case l.closed:
 		return nil, ErrClosed
@@ -120,7 +123,7 @@ func (l *Ledger) Begin(name string) ([]byte, error) {
 	case i < 0 && len(h.Steps) >= Max:
 		return nil, ErrFull
 	case i < 0:
-		h.Steps = append(h.Steps, Step{Name: name})
+		h.Steps = append(h.Steps, Step{Name: name, Within: within})
 	}
 
 	l.started[name] = true
@@ -146,8 +149,22 @@ func (l *Ledger) Read(name string) (Step, bool) {
 	}
 
 	step := l.history.Steps[i]
-	l.known[name] = l.known[name] || !step.Pending()
+	if !step.Pending() {
+		l.known[name] = true
+		l.knowNested(name)
+	}
 	return step, true
+}
+
+// knowNested accounts for the completed steps within one whose result the run has, because its
+// function is not called again.
+func (l *Ledger) knowNested(outer string) {
+	for _, s := range l.history.Steps {
+		if s.Within == outer && !s.Pending() && !l.known[s.Name] {
+			l.known[s.Name] = true
+			l.knowNested(s.Name)
+		}
+	}
 }
 
 // Conclude records that a reconciler has accounted for every step.

@@ -10,14 +10,14 @@ import (
 
 var paid = []byte(`"ch_1"`)
 
-func begin(l *Ledger) { _, _ = l.Begin("charge") }
+func begin(l *Ledger) { _, _ = l.Begin("charge", "") }
 
 func TestLedger_State(t *testing.T) {
 	finish := func(l *Ledger) { l.Finish("charge", paid) }
 	undo := func(l *Ledger) { l.Undo("charge") }
 	reject := func(l *Ledger) { l.Reject("charge") }
 	suspect, doubt := (*Ledger).Suspect, (*Ledger).Doubt
-	pending, done := []Step{{Name: "charge"}}, []Step{{"charge", paid}}
+	pending, done := []Step{{Name: "charge"}}, []Step{{Name: "charge", Result: paid}}
 
 	type calls []func(*Ledger)
 	for _, tt := range []struct {
@@ -83,23 +83,23 @@ func TestLedger_State(t *testing.T) {
 }
 
 func TestLedger_BeginRefusesUnsafeCalls(t *testing.T) {
-	l := NewLedger(History{Steps: []Step{{"charge", paid}}}, false)
+	l := NewLedger(History{Steps: []Step{{Name: "charge", Result: paid}}}, false)
 	for i := range Max - 1 {
-		_, err := l.Begin(fmt.Sprint(i))
+		_, err := l.Begin(fmt.Sprint(i), "")
 		require.NoError(t, err)
 	}
 
-	_, err := l.Begin("0")
+	_, err := l.Begin("0", "")
 	require.ErrorIs(t, err, ErrStarted)
-	_, err = l.Begin("one too many")
+	_, err = l.Begin("one too many", "")
 	require.ErrorIs(t, err, ErrFull)
 
 	l.Undo("0")
 	l.Close()
-	_, err = l.Begin("0")
+	_, err = l.Begin("0", "")
 	require.ErrorIs(t, err, ErrClosed)
 
-	result, err := l.Begin("charge")
+	result, err := l.Begin("charge", "")
 	require.NoError(t, err)
 	require.Equal(t, paid, result, "a result can always be read")
 }
@@ -132,7 +132,7 @@ func TestLedger_NoCallRepeatsWithoutDoubt(t *testing.T) {
 
 // call makes a step that succeeds, fails without effect, or loses its response.
 func call(l *Ledger, name string, random *rand.Rand, effects map[string]int) {
-	result, err := l.Begin(name)
+	result, err := l.Begin(name, "")
 	if result != nil || err != nil {
 		return
 	}
@@ -150,16 +150,16 @@ func call(l *Ledger, name string, random *rand.Rand, effects map[string]int) {
 
 func TestLedger_SkippedAreNeitherBegunNorRead(t *testing.T) {
 	l := NewLedger(History{Steps: []Step{
-		{"begun", paid}, {"read", paid}, {"skipped", paid}, {Name: "retried"}, {Name: "in doubt"}, {},
+		{Name: "begun", Result: paid}, {Name: "read", Result: paid}, {Name: "skipped", Result: paid}, {Name: "retried"}, {Name: "in doubt"}, {},
 	}}, true)
 
 	for _, name := range []string{"begun", "retried", "new"} {
-		_, _ = l.Begin(name)
+		_, _ = l.Begin(name, "")
 	}
 	l.Undo("retried")
 	l.Read("read")
 	l.Read("in doubt")
-	require.Equal(t, []Step{{"skipped", paid}, {Name: "in doubt"}}, l.Skipped())
+	require.Equal(t, []Step{{Name: "skipped", Result: paid}, {Name: "in doubt"}}, l.Skipped())
 
 	l.Conclude()
 	require.Empty(t, l.Skipped())

@@ -1,0 +1,107 @@
+package deadletter
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orderworker/orderworker/worker"
+)
+
+// pendingSteps returns the names of the steps that a claim leaves in doubt.
+func pendingSteps(claim worker.Record) (names []string) {
+	for _, s := range claim.Steps {
+		if s.Name != "" && s.Result == nil {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// claimAdvice says what to check for a claim that is in doubt.
+func claimAdvice(m worker.Message, claim worker.Record) string {
+	pending := pendingSteps(claim)
+	if len(pending) == 0 {
+		return fmt.Sprintf("Look for the idempotency key %s in the external system, where NAME is the handler's name "+
+			"for the call. The handler does not use worker.Once, so resolving it as done stores no documents.",
+			idempotencyKeys(m, "NAME"))
+	}
+
+	var advice strings.Builder
+	for _, step := range pending {
+		fmt.Fprintf(&advice, "The step %q is in doubt. Look for its idempotency key %s in the external system. ",
+			step, idempotencyKeys(m, step))
+	}
+
+	if len(pending) > 1 {
+		return advice.String() + "Resolve each step separately. The handler continues after the last."
+	}
+	return advice.String() + "If you resolve it as done, the handler continues with your result and stores its documents."
+}
+
+// identifiesStep checks that a finding without a step can only be about the one in doubt. After an
+// earlier finding the handler may have gone on to the next, unnoticed by an operator who repeats it.
+func (a *attempt) identifiesStep(ctx context.Context) bool {
+	pending := a.item.Verdict.PendingSteps
+	switch {
+	case a.Command.Choice.Resolution.Step != "", len(pending) == 0, a.journal == nil:
+		return true
+	case len(pending) > 1:
+		return a.setResult(Refused, fmt.Sprintf("The steps %q are in doubt. Resolve each one with --step.", pending))
+	}
+
+	actions, _, err := Actions(ctx, a.journal, Query{
+		From:  time.Now().Add(-resumeWindow),
+		Queue: a.settings.Queue,
+		AnyOf: map[string][]string{"documentId": {a.item.DocumentID}},
+	})
+	if err != nil {
+		return a.stored(err, "Nothing was done because the journal could not be read")
+	}
+
+	aboutOther := func(e Entry) bool {
+		return e.Action == Resolve && e.Step != pending[0] && mayBeSamePartition(e.Partition, a.entry.Partition)
+	}
+	if slices.ContainsFunc(actions, aboutOther) {
+		return a.setResult(Refused, fmt.Sprintf("An earlier finding for this key is recorded, and the step in doubt "+
+			"is now %q. Check that call, and resolve it with --step %s.", pending[0], ShellWord(pending[0])))
+	}
+	return true
+}
+
+// resolvedStep returns the step that the attempt's finding is about, or "" if it has none.
+func (a *attempt) resolvedStep() string {
+	step, pending := a.Command.Choice.Resolution.Step, a.item.Verdict.PendingSteps
+	if a.step.Action == Resolve && step == "" && len(pending) == 1 {
+		return pending[0]
+	}
+	return step
+}
+
+// resolve settles a claim. The pipeline rechecks that the claim has expired, and the step.
+func (a *attempt) resolve(ctx context.Context) bool {
+	found, step := a.Command.Choice.Resolution, a.resolvedStep()
+	result := a.pipeline.ResolveStep(ctx, a.item.DeadLetter.Received(), step, found.Done, found.Outcome)
+	a.out.RetryAfter = result.RetryAfter
+	cleared := !found.Done && result.Cause == 0 && result.Judgement == 0
+
+	switch {
+	case found.Done && result.Committed() && result.HandlerRuns > 0:
+		return a.setResult(Resolved, "The handler continued with this result, and its documents are stored.")
+	case found.Done && result.Committed():
+		return a.setResult(Resolved, "The call is recorded as done. No documents were stored.")
+	case cleared && len(a.item.Verdict.PendingSteps) > 1:
+		return a.setResult(Freed, "The call is recorded as not done. The dead letter was kept: resolve its other steps.")
+	case cleared:
+		return a.setResult(Freed, "The call is recorded as not done. The dead letter was kept: reprocess it.")
+	case result.Cause == worker.CauseUnavailable:
+		return a.setResult(StoreDown, detailOf(result))
+	case result.HandlerRuns > 0:
+		return a.setResult(Rejected, "The handler continued, but the message was not committed. "+detailOf(result)+
+			" Look at the dead letter again before you repeat the finding: another step may be in doubt now.")
+	}
+
+	return a.setResult(Rejected, "The message was not committed. "+detailOf(result))
+}

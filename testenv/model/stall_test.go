@@ -66,6 +66,8 @@ func (c *checker) stalledUntil(t trace) time.Duration {
 		return 0
 	case slow.number == t.number, c.claims && slow.identity() == t.identity(), c.readsWithoutOnce():
 		return began + stallTime
+	case c.claims && !c.onceOnly && c.stall == stallAfterReads && c.routes[slow.route].readsBeforeOnce():
+		return began + stallTime
 	}
 
 	return began + turnPatience
@@ -78,3 +80,7 @@ func (c *checker) readsWithoutOnce() bool {
 		return len(r.reads) > 0 && !r.alwaysRecordsStep()
 	})
 }
+
+// readsBeforeOnce reports whether a run has read state before its first step. Without OnceOnly, it
+// keeps its turn until that step.
+func (r route) readsBeforeOnce() bool { return len(r.reads) > 0 && r.call == onceLast }

@@ -39,6 +39,9 @@ func (d dice) applyStall(s *scenario) {
 // stallIf takes stallTime if this is the scenario's slow run.
 func (u *run) stallIf(ctx context.Context, here stall) error {
 	w := u.replica.world
+	if u.arrival.via == viaReprocess { // an operator's action has a time limit of its own
+		return nil
+	}
 	if w.stall != here || w.elapsed() < w.stallFrom || w.elapsed() >= recoveryTime || w.stalled.Swap(true) {
 		return nil
 	}

@@ -51,6 +51,8 @@ type committer struct {
 	// ownReads are documents that the plan depends on and the handler did not read. If one changes,
 	// the commit is planned again without a new run.
 	ownReads []worker.Read
+	// observed is the latest of them as it is stored.
+	observed readResult
 	// checksDenied is true once a batch with read checks was forbidden.
 	checksDenied bool
 	// receipt is written with the change, unless it is nil.
@@ -72,6 +74,7 @@ func (s *Store) execute(ctx context.Context, k *committer) (worker.Outcome, erro
 	}
 
 	k.warnOfContentTTL(ctx)
+	k.warnOfMixedRecords(ctx)
 
 	run := k.run
 	if k.needsReceipt() {
@@ -90,6 +93,19 @@ func (s *Store) execute(ctx context.Context, k *committer) (worker.Outcome, erro
 	o.Calls = k.stats.count
 	o.Charge = k.stats.charge
 	return *o, err
+}
+
+// warnOfMixedRecords reports a separate record in a store whose other commits embed theirs. The two
+// have different ids, so they would not collide.
+func (k *committer) warnOfMixedRecords(ctx context.Context) {
+	c, o := k.commit, k.store.opts
+	forKey := c.ImpliedRecord && c.RecordTTL == 0 // a session's record for one message has a TTL
+	if forKey && !o.InboxRecords && len(o.Types) > 0 && !k.conn.layout.byID() {
+		k.warnOnce(ctx, "changes and created documents keep their inbox records in different places", Finding{
+			Text: "A key can be committed once by a run that creates a document, and again by one that changes documents",
+			Fix:  "Set Changes in app.Program, or Options.InboxRecords (WORKER_INBOX_RECORD=true).",
+		})
+	}
 }
 
 // run writes the plan until it has an outcome. A revised plan is written immediately and does not
@@ -141,6 +157,9 @@ func (k *committer) try(ctx context.Context) (*worker.Outcome, error) {
 
 	if len(k.plan.operations) == 0 {
 		return k.successOutcome(), nil
+	}
+	if err := k.saveReplacedReceipt(ctx); err != nil {
+		return nil, err
 	}
 
 	k.last = k.store.write(ctx, k.conn, k.plan)
@@ -199,6 +218,9 @@ func (k *committer) handleFailure(ctx context.Context) (*worker.Outcome, error) 
 	w := k.last
 	if w.op.inBatch() {
 		k.stats.unconfirmedWrites-- // the response confirms a rollback
+	}
+	if err := k.resolveSkippedVersion(ctx); err != nil || k.planIsNew() {
+		return nil, err
 	}
 
 	switch {

@@ -56,9 +56,11 @@ func scanOutbox(row pgx.CollectableRow) (worker.Unsent, error) {
 	u.Idle = max(0, now.Sub(written))
 
 	for _, m := range messages {
+		sending := worker.Sending{To: m.To, Name: m.Name, MessageID: m.MessageID, Line: []byte(m.Line)}
 		if left == nil || slices.Contains(left, m.Name) {
-			u.Messages = append(u.Messages,
-				worker.Sending{To: m.To, Name: m.Name, MessageID: m.MessageID, Line: []byte(m.Line)})
+			u.Messages = append(u.Messages, sending)
+		} else {
+			u.Omitted = append(u.Omitted, sending)
 		}
 	}
 	return u, err

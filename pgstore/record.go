@@ -49,6 +49,7 @@ type storedClaim struct {
 type storedStep struct {
 	Name   string `json:"name"`
 	Result string `json:"result,omitempty"`
+	Within string `json:"within,omitempty"`
 }
 
 // An inboxRow is a row to write.
@@ -134,7 +135,7 @@ func recordOf(c worker.Commit) storedRecord {
 	}
 
 	for _, step := range c.Steps {
-		r.Steps = append(r.Steps, storedStep{Name: step.Name, Result: string(step.Result)})
+		r.Steps = append(r.Steps, storedStep{Name: step.Name, Result: string(step.Result), Within: step.Within})
 	}
 	return r
 }
@@ -252,7 +253,7 @@ func (stored storedRecord) copyTo(r *worker.Record) {
 	r.Ignored = stored.Ignored
 
 	for _, s := range stored.Steps {
-		step := worker.Step{Name: s.Name}
+		step := worker.Step{Name: s.Name, Within: s.Within}
 		if s.Result != "" {
 			step.Result = []byte(s.Result)
 		}

@@ -3,11 +3,13 @@ package worker_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/internal/fixture/simulation"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/reason"
@@ -16,14 +18,21 @@ import (
 func TestStoreBreaker_SlowRunStallsNoOther(t *testing.T) {
 	t.Parallel()
 
-	for name, tt := range map[string]struct{ sessions, outage bool }{
-		"after a start":   {},
-		"in sessions":     {sessions: true},
-		"after an outage": {outage: true},
+	for name, tt := range map[string]struct{ sessions, outage, failedRead bool }{
+		"after a start":           {},
+		"in sessions":             {sessions: true},
+		"after an outage":         {outage: true},
+		"a rerun after a start":   {failedRead: true},
+		"a rerun in sessions":     {failedRead: true, sessions: true},
+		"a rerun after an outage": {failedRead: true, outage: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{RequiresSession: tt.sessions}, func(e *env) {
+				var failed atomic.Bool
 				e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+					if m.MessageID == "s0-0" && tt.failedRead && failed.CompareAndSwap(false, true) {
+						return worker.Effects{}, &worker.UnavailableError{Cause: errors.New("read: 503")}
+					}
 					if m.MessageID == "s0-0" {
 						return pausing(110*time.Second)(ctx, m)
 					}
@@ -91,5 +100,28 @@ func TestStoreBreaker_ManyRejectedWritesStayAnOutage(t *testing.T) {
 		time.Sleep(45 * time.Minute)
 		require.Contains(e, unreadyParts(w.Health()), "store")
 		require.Equal(e, 1, e.count(worker.EventBreakerOpened))
+	})
+}
+
+func TestStoreBreaker_RejectedWriteOnQuietQueueIsPoisonAfterADay(t *testing.T) {
+	simulation.Long(t)
+	t.Parallel()
+
+	bubble(t, servicebus.Queue{}, func(e *env) {
+		c := retryConfig(false)
+		e.store.OnCommit(rejectCommits("bad-0"))
+		e.enqueue("bad", 1)
+		w := e.start(c)
+		time.Sleep(12 * time.Hour)
+		e.stop(w)
+		w = e.start(c)
+
+		time.Sleep(12*time.Hour - time.Minute)
+		require.Empty(e, e.deadLetters())
+
+		time.Sleep(3 * time.Hour)
+		require.Len(e, e.deadLetters(), 1)
+		require.Equal(e, reason.NeverStorable, e.deadLetters()[0].DeadLetterReason)
+		require.True(e, w.Health().Ready)
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 	"github.com/orderworker/orderworker/worker/identity"
@@ -194,18 +193,6 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 	}
 
 	v.Detail += " " + item.Absence
-}
-
-func claimAdvice(m worker.Message, claim worker.Record, t terms.Terms) string {
-	if step := claim.PendingStep(); step != "" {
-		return fmt.Sprintf(t.Fill("The step %q is in doubt. Look for its idempotency key %s in the external system. "+
-			"If you resolve it as done, the handler continues with your result and stores its [[documents]]."),
-			step, idempotencyKeys(m, step))
-	}
-
-	return fmt.Sprintf(t.Fill("Look for the idempotency key %s in the external system, where NAME is the handler's "+
-		"name for the call. The handler does not use worker.Once, so resolving it as done stores no [[documents]]."),
-		idempotencyKeys(m, "NAME"))
 }
 
 // idempotencyKeys names the key of a call, and the deprecated form if that differs. The review

@@ -30,25 +30,8 @@ func (c *checker) completionBlockedUntil(t trace) (until time.Duration) {
 	}
 
 	for _, later := range c.traces[t.number:] {
-		if later.session == t.session && (later.failure() != "" || !c.healthy(later)) {
+		if later.session == t.session && (later.failure() != "" || !c.healthy(later) || c.stalledUntil(later) > 0) {
 			until = max(until, later.settledAt)
-		}
-	}
-
-	return until
-}
-
-// probeBlockedUntil returns how long a message may wait for others that probe its dependency. One
-// probes at a time, and if it does not commit, it may first have to wait for a late write.
-func (c *checker) probeBlockedUntil(t trace) (until time.Duration) {
-	waits := func(t trace) bool { return t.failure() == unavailable || t.failure() == dependencyHangs }
-	if !waits(t) {
-		return 0
-	}
-
-	for _, other := range c.traces {
-		if waits(other) && other.via == viaQueue && len(other.commits) == 0 && other.settledAt < t.settledAt {
-			until = max(until, other.settledAt)
 		}
 	}
 
@@ -101,12 +84,12 @@ func (c *checker) checkLiveness() {
 			}
 		}
 
-		ready = max(ready, c.completionBlockedUntil(t), c.probeBlockedUntil(t))
+		ready = max(ready, c.completionBlockedUntil(t), c.stalledUntil(t))
 		if c.healthy(t) && t.settledAt > ready+bound {
 			c.report("held up", "%v was ready at %v and settled at %v", t.message, ready, t.settledAt)
 		}
 		if t.session != "" {
-			sessionFree[t.session] = t.settledAt
+			sessionFree[t.session] = max(t.settledAt, c.sessionResumesAt(t))
 		}
 	}
 }

@@ -1,9 +1,9 @@
 package model_test
 
 import (
-	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/orderworker/orderworker/testenv/history"
 )
@@ -11,13 +11,18 @@ import (
 // checkSettlements finds each message's place in the serial order: its commit, or a state between
 // its send and its settlement that explains the outcome. In a session these places must ascend.
 func (c *checker) checkSettlements() {
-	reached := map[string]int{}
+	reached := map[string]int{} // an event, since a session can span partitions
 	for _, t := range c.traces {
 		if t.outcome == "" || t.outcome == failed {
 			continue
 		}
 
-		place := max(t.sentIn, reached[t.session])
+		states := c.states[t.partition]
+		place := t.sentIn
+		for place+1 < len(states) && states[place+1].since <= reached[t.session] {
+			place++
+		}
+
 		if len(t.commits) > 0 {
 			c.checkCommitted(t, place)
 			place = slices.Max(t.commits)
@@ -26,7 +31,7 @@ func (c *checker) checkSettlements() {
 		}
 
 		if t.session != "" {
-			reached[t.session] = place
+			reached[t.session] = max(reached[t.session], states[place].since)
 		}
 	}
 }
@@ -88,7 +93,12 @@ func (c *checker) explains(s state, t trace) bool {
 		return want.refusable
 	}
 
+	// A conflict shows only once the handler returns, because it may ask for no record.
+	conflicts := want.outcome == contentConflict
 	want = s.handle(c.routes[t.route], t.message)
+	if conflicts && want.outcome == t.outcome && (t.outcome == handlerError || t.outcome == handlerPanic) {
+		return true
+	}
 
 	return want.repeatable && t.outcome == completed && maps.Equal(want.documents, s.documents)
 }
@@ -102,7 +112,7 @@ func (c *checker) excused(t trace) bool {
 		return c.skippedStep(t)
 	case claimExpired, unapplied, failed:
 		return t.outcome != claimExpired && c.skippedStep(t) || c.migratedInDoubt(t) || c.behindClaim(t) ||
-			c.besideCopy(t) || c.inDoubt(t) || c.readFailed(t)
+			c.besideCopy(t) || c.uneditable(t) || c.inDoubt(t) || c.readFailed(t)
 	}
 
 	return false
@@ -126,11 +136,12 @@ func (c *checker) inDoubt(t trace) bool {
 // readFailed reports whether a long outage may have ended the read of a run that had recorded no
 // step. Without OnceOnly, the worker cannot tell whether that run had made its call.
 func (c *checker) readFailed(t trace) bool {
-	reads := slices.ContainsFunc(c.copiesOf(t), func(t trace) bool { return len(c.routes[t.route].reads) > 0 })
+	reads := slices.ContainsFunc(c.copiesOf(t), func(t trace) bool { return c.routes[t.route].readsState() })
 	outage := slices.ContainsFunc(c.events, func(e history.Event) bool {
 		began := e.At.Sub(c.start)
-		return e.Op == opDetail && e.Note == fmt.Sprintf("%s: %v", storeOutage, longOutage) &&
-			t.at <= began+longOutage && began <= t.settledAt
+		length, _ := time.ParseDuration(e.Note)
+		return e.Op == opOutage && e.Key == string(storeOutage) && length >= longOutage &&
+			t.at <= began+length && began <= t.settledAt
 	})
 
 	return c.claims && c.intervene && !c.onceOnly && !c.reconcilesSteps && reads && outage
@@ -141,6 +152,16 @@ func (c *checker) readFailed(t trace) bool {
 func (c *checker) besideCopy(t trace) bool {
 	return c.claims && t.outcome == unapplied && slices.ContainsFunc(c.copiesOf(t), func(other trace) bool {
 		return other.number != t.number && other.at <= t.settledAt && t.at <= other.settledAt
+	})
+}
+
+// uneditable reports whether an edit was refused because the original is applied or claimed.
+func (c *checker) uneditable(t trace) bool {
+	original := t.corrects
+
+	return original != nil && slices.ContainsFunc(c.states[t.partition][t.sentIn:t.settledIn+1], func(s state) bool {
+		_, claimed := s.claimed[original.identity()]
+		return claimed || s.inbox[original.identity()] == original.content
 	})
 }
 
@@ -165,16 +186,14 @@ func (c *checker) migratedInDoubt(t trace) bool {
 	}
 	pending := slices.ContainsFunc(last.steps(), func(s storedStep) bool { return s.Result == "" })
 
-	return c.migration == newPartition && last.held() && (pending || len(last.steps()) == 0 && !c.onceOnly)
+	return c.migration.movesClaims() && last.held() && (pending || len(last.steps()) == 0 && !c.onceOnly)
 }
 
 // rerunnable reports whether the worker knows enough about a message's calls to run it again.
 func (c *checker) rerunnable(t trace) bool {
 	r := c.routes[t.route]
-	skips := slices.ContainsFunc(r.rules, func(r rule) bool { return r.then.skipsCall })
-	recordsStep := r.call.usesOnce() && (r.call != onceLast || !skips)
 
-	return c.onceOnly || r.call == reconciledCall || recordsStep
+	return c.onceOnly || r.call == reconciledCall || r.alwaysRecordsStep()
 }
 
 // mayLoseRace reports whether a claimed handler that cannot be rerun may have read a document that

@@ -11,7 +11,10 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-const scheduleDelay = 20 * time.Second
+const (
+	scheduleDelay = 20 * time.Second
+	partName      = "line"
+)
 
 // handler turns the generated routes into handlers as a user would write them, with no precautions
 // against concurrency.
@@ -73,6 +76,9 @@ func (u *run) handle(ctx context.Context) (worker.Effects, error) {
 			return worker.Effects{}, err
 		}
 	}
+	if err := u.peek(ctx); err != nil {
+		return worker.Effects{}, err
+	}
 	if err := u.readAll(ctx); err != nil {
 		return worker.Effects{}, err
 	}
@@ -82,6 +88,9 @@ func (u *run) handle(ctx context.Context) (worker.Effects, error) {
 	u.think()
 	if u.arrival.failure() == slow {
 		time.Sleep(slowRun)
+	}
+	if err := u.stallIf(ctx, stallAfterReads); err != nil {
+		return worker.Effects{}, err
 	}
 
 	if err := u.callBeforeCommit(ctx, a); err != nil {
@@ -185,15 +194,18 @@ func (u *run) effects(a action, value int64) worker.Effects {
 	if a.create {
 		e.Documents = []worker.Document{{Type: "entry", Content: encode(plain)}}
 	}
+	if a.part {
+		e.Documents = append(e.Documents, worker.Document{Type: "entry", Name: partName, Content: encode(plain)})
+	}
 	if a.send {
 		event := worker.JSONMessage(destination, "event", plain)
 		event.SessionID = u.m.SessionID
 		if a.scheduled {
 			event.ScheduledAt = u.m.EnqueuedAt.Add(scheduleDelay)
 		}
-		e = e.Send(event)
+		e = u.converse(e.Send(event), a, plain)
 	}
-	if !a.withoutRecord || u.arrival.via == viaHTTP {
+	if !a.withoutRecord && !u.replica.world.embedded || u.arrival.via == viaHTTP {
 		e.Outcome = encode(plain)
 	}
 	if a.withoutRecord {

@@ -13,6 +13,7 @@ type state struct {
 	inbox     map[string]content // by identity
 	claimed   map[string]content // identities whose claim is neither completed nor released
 	version   int64              // the highest that the view has had, even if it is deleted now
+	since     int                // the event that led to it
 }
 
 // An outcome is how a message is settled: completed, or dead-lettered with this reason.
@@ -50,6 +51,9 @@ type result struct {
 	answer    document // the outcome in the inbox record, and the body of any outgoing message
 	sends     bool
 	scheduled bool
+	timeout   bool // to its own queue
+	replies   bool
+	replays   bool
 	// refusable is true if Save may fail instead, because the lines cannot be matched for certain.
 	refusable bool
 	// repeatable is true for a blind write without a record, which may be applied more than once.
@@ -98,14 +102,13 @@ func (s state) handle(r route, m *message) result {
 		return w.kind == save && a.edit.uncertain(r.style) && s.documents[w.id].Lines.priced()
 	})
 
+	if slices.ContainsFunc(a.writes, func(w write) bool { return w.kind.versioned() }) && s.version >= m.Amount {
+		res.stale = true // only the key is recorded
+		return res
+	}
+
 	for _, w := range a.writes {
 		old, exists := s.documents[w.id]
-		if w.kind.versioned() && s.version >= m.Amount { // stale: only the key is recorded
-			res.stale = true
-			res.documents = s.documents
-			return res
-		}
-
 		if w.kind == insert && exists || w.kind == patchIfBelow && old.N >= m.Amount {
 			outcomes := map[verb]outcome{"": conditionFailed, reject: conditionRejected, ignore: completed}
 			return result{outcome: outcomes[a.otherwise], refusable: res.refusable}
@@ -135,9 +138,15 @@ func (s state) handle(r route, m *message) result {
 	if a.create {
 		res.documents[m.entryID()] = written
 	}
+	if a.part {
+		res.documents[m.entryID()+partName] = written
+	}
 	res.answer = written
 	res.sends = a.send
 	res.scheduled = a.scheduled
+	res.timeout = a.timeout
+	res.replies = a.reply && m.expectsReply()
+	res.replays = a.replay && m.expectsReply()
 
 	return res
 }

@@ -19,9 +19,12 @@ const (
 	opStart        = "test.start"
 	opStop         = "test.stop"
 	opMigrated     = "test.migrated"
+	opOutage       = "test.outage" // Key is its kind, and Note its length
 	opDetail       = "test.detail" // only for the reader of a history
 	opBegin        = "handler.begin"
-	opRun          = "handler.run"       // the handler has read and decided
+	opRun          = "handler.run"  // the handler has read and decided
+	opPeek         = "handler.peek" // Note is the document that it read unprotected
+	opStall        = "handler.stall"
 	opSkip         = "handler.skip"      // it leaves out a step without asking for its result
 	opReadStep     = "handler.read-step" // Note is the result, or zero if the call was not made
 	opUseKey       = "handler.key"       // Note is the idempotency key of a call
@@ -32,12 +35,12 @@ const (
 
 // An observation is what the emulators, the clients and the provider saw of a run.
 type observation struct {
-	start        time.Time
-	incidentsEnd time.Duration
-	arrivals     []*message
-	events       []history.Event
-	responses    map[int64]worker.Response
-	sent, dead   []servicebus.Snapshot
+	start               time.Time
+	incidentsEnd        time.Duration
+	arrivals            []*message
+	events              []history.Event
+	responses           map[int64]worker.Response
+	sent, replies, dead []servicebus.Snapshot
 
 	stored, afterQuietDay []cosmosdb.Document
 }
@@ -46,9 +49,10 @@ func (w *world) observe() observation {
 	o := observation{
 		start:         w.start,
 		incidentsEnd:  w.lastIncident(),
-		arrivals:      w.arrivals,
+		arrivals:      w.arrived(),
 		responses:     map[int64]worker.Response{},
 		sent:          w.snapshots(destination),
+		replies:       w.snapshots(replies),
 		dead:          w.snapshots(deadLetters),
 		stored:        w.account.Documents(database, container),
 		afterQuietDay: w.afterQuietDay,
@@ -63,7 +67,7 @@ func (w *world) observe() observation {
 }
 
 // translate restates the events in the model's terms: messages have their numbers, created
-// documents the model's names, and an expiry is a delete.
+// documents the model's names, an embedded record is a separate one, and an expiry is a delete.
 func (o observation) translate() {
 	entries := map[string]string{}
 	for i := range o.events {
@@ -74,6 +78,9 @@ func (o observation) translate() {
 			if m != nil {
 				e.Sequence = m.number
 			}
+			if m != nil && isArrival(*e) {
+				e.Op = opArrive
+			}
 		}
 		if e.Op == history.ExpireDocument {
 			e.Writes = []history.Write{{ID: e.Key}}
@@ -83,7 +90,10 @@ func (o observation) translate() {
 		for _, w := range e.Writes {
 			s := decode(w)
 			if s.Type == "entry" {
-				entries[e.Partition+w.ID] = o.arrivals[s.By-1].entryID()
+				entries[e.Partition+w.ID] = o.arrivals[s.By-1].entryID() + s.Request.Part
+			}
+			if s.Type == "entry" && s.Request.Part == "" && len(inboxRecords(*e)) == 0 {
+				writes = append(writes, s.embeddedRecord(w.ID))
 			}
 			if id, isEntry := entries[e.Partition+w.ID]; isEntry {
 				w.ID = id

@@ -27,12 +27,12 @@ func (w *world) passQuietDay() {
 	w.account.Purge()
 	w.afterQuietDay = w.account.Documents(database, container)
 
-	for _, m := range w.arrivals {
+	for _, m := range w.arrived() {
 		if _, claimed := w.claimOf(m); w.recordsExpire && !claimed { // its key is new again
 			w.provider.forget(m)
 		}
 	}
-	for partition := range w.partitions {
+	for _, partition := range w.usedPartitions() {
 		w.store(partition, total, 0)
 	}
 

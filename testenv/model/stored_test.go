@@ -16,11 +16,13 @@ type stored struct {
 	TTL     int
 	Entry   document
 	Request storedRequest
+	Outbox  storedOutbox
 	Receipt receipt `json:"_orderworkerReceipt"`
 }
 
 type storedRequest struct {
 	Key            string
+	Part           string
 	State          string
 	SequenceNumber int64
 	EnqueuedAt     time.Time
@@ -30,6 +32,11 @@ type storedRequest struct {
 		Released bool
 		Steps    []storedStep
 	}
+}
+
+type storedOutbox struct {
+	Unsent   bool
+	Messages []struct{ Name, MessageID, Line string }
 }
 
 type storedStep struct{ Name, Result string }
@@ -42,6 +49,11 @@ type receipt struct {
 
 func (r receipt) asRecord() history.Write {
 	return history.Write{ID: "receipt~part.sequence-", Body: encode(stored{Type: "inboxRecord", Request: r.Request})}
+}
+
+// embeddedRecord returns the inbox record in a first document as if it were a separate one.
+func (s stored) embeddedRecord(id string) history.Write {
+	return history.Write{ID: id + "~part.embedded", Body: encode(stored{Type: "inboxRecord", Request: s.Request})}
 }
 
 func decode(w history.Write) stored {
@@ -61,6 +73,9 @@ func decode(w history.Write) stored {
 
 func (s stored) claimed() bool   { return s.Type == "inboxRecord" && s.Request.State == "claimed" }
 func (s stored) committed() bool { return s.Type == "inboxRecord" && s.Request.State != "claimed" }
+
+// keptReply reports whether a document is an outbox that is sent and only waits to be replayed.
+func (s stored) keptReply() bool { return s.Type == "outbox" && !s.Outbox.Unsent }
 
 func (s stored) held() bool { return s.claimed() && !s.Request.Claim.Released }
 

@@ -92,6 +92,8 @@ func documentTests(o Options) []test {
 		{"an insert does not overwrite", o.Transactions, insertsOnce},
 		{"underscore members and nulls are stored", o.Transactions, keepsUserMembers},
 		{"a versioned delete makes older versions stale", o.Transactions, ordersDeletes},
+		{"a stale version takes precedence over a failing change", o.Transactions, ranksStaleFirst},
+		{"the record keeps that its key is reusable", o.Transactions, keepsReusableKey},
 		{"a group commits all its messages", o.Transactions, commitsGroups},
 		{"an outdated read fails a group", o.Transactions, rejectsOutdatedGroups},
 		{"a duplicate fails a group", o.Transactions, rejectsGroupsWithDuplicates},

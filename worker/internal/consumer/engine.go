@@ -52,6 +52,8 @@ type Job interface {
 
 	// Retrying reports that the message waits for another pass.
 	Retrying()
+	// Endangered reports that the message waits for an outage, and survives only so many restarts.
+	Endangered(restarts int)
 	// Drop forgets the message's content for a long wait. The job must not be Claimed or Hung.
 	Drop()
 
@@ -74,6 +76,9 @@ type Gate interface {
 	// blame says whether the circuit breaker, which sees all messages, attributes a failure to the
 	// store or the message.
 	Store(ctx context.Context, step func() breaker.Report) (breaker.Blame, error)
+	// Rerun is Store for a step that calls the handler, and so may be slow although the store is
+	// not.
+	Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error)
 	// Handler runs step, which calls the handler and may use the gate itself.
 	Handler(ctx context.Context, step func()) error
 	// Await waits until ready receives, and lets other messages run meanwhile.
@@ -114,6 +119,9 @@ type Status struct {
 	Route string
 	// Runs counts the handler calls.
 	Runs int
+	// Decided is true if the latest run has returned effects or a rejection, whatever becomes of
+	// them.
+	Decided bool
 	// Claimed is true if giving up the delivery could leave the message in doubt.
 	Claimed bool
 	// Unanswered is true while a write without a response may still commit the message.

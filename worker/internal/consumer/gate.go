@@ -34,6 +34,8 @@ func (d *delivery) Handler(ctx context.Context, step func()) error {
 	step()
 	d.ran()
 	d.ran = nil
+
+	d.recordRun()
 	return nil
 }
 
@@ -51,6 +53,7 @@ func (d *delivery) Await(ctx context.Context, ready <-chan struct{}) error {
 
 // Sleep implements [Gate].
 func (d *delivery) Sleep(ctx context.Context, wait time.Duration) error {
+	d.c.waiting.EndProbe(d.sequence)
 	d.stepAside(ctx)
 
 	if !backoff.SleepUnless(ctx, d.c.stop, wait) {
@@ -68,9 +71,23 @@ func (d *delivery) stepAside(ctx context.Context) {
 	}
 }
 
-// Store implements [Gate]. It runs step once the circuit breaker permits it and the lock is long
-// enough.
+// Store implements [Gate].
 func (d *delivery) Store(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+	return d.withPermit(ctx, func(breaker.Permit) breaker.Report { return step() })
+}
+
+// Rerun implements [Gate].
+func (d *delivery) Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+	return d.withPermit(ctx, func(p breaker.Permit) breaker.Report {
+		done := d.c.breaker.RunningWith(p)
+		defer done()
+
+		return step()
+	})
+}
+
+// withPermit runs step once the circuit breaker permits it and the lock is long enough.
+func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) breaker.Report) (breaker.Blame, error) {
 	if d.ran != nil { // a slow claim is not a slow handler
 		d.ran()
 		defer func() { d.ran = d.c.breaker.Running() }()
@@ -90,12 +107,16 @@ func (d *delivery) Store(ctx context.Context, step func() breaker.Report) (break
 		return breaker.Neither, err
 	}
 
-	blame := d.c.breaker.Report(permit, step())
-	if blame == breaker.Either {
-		d.rejected = true
-		return breaker.Store, nil // the job must not end as the message's fault
+	blame := d.c.breaker.Report(permit, step(permit))
+	switch {
+	case blame != breaker.Either:
+		return blame, nil
+	case d.note.OutOfPatience(): // on a quiet queue, no other message may ever decide it
+		return breaker.Message, nil
 	}
-	return blame, nil
+
+	d.rejected = true
+	return breaker.Store, nil // the job must not end as the message's fault
 }
 
 // permit waits for the circuit breaker without a slot. If the message can safely be abandoned, it

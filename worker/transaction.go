@@ -26,8 +26,8 @@ type transaction struct {
 	admitted bool
 	message  Message
 	commit   Commit
-	// home is the message's partition under the current settings. The commit's may be an earlier one.
-	home string
+	// home is the message's location under the current settings. The commit's may be an earlier one.
+	home earlierLocation
 	// earlier is not empty during a manifest migration's overlap period.
 	earlier []earlierLocation
 	// stranded is true if a preview has relocated the transaction to where no handler may run.
@@ -77,7 +77,7 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 		handler:  h,
 		admitted: true,
 		message:  message,
-		home:     message.Partition,
+		home:     earlierLocation{key: message.Key, partition: message.Partition},
 		earlier:  p.manifest.earlierLocations(m),
 		commit: Commit{
 			Key:            message.Key,

@@ -30,6 +30,9 @@ func (t *transaction) claim(ctx context.Context, g consumer.Gate) *result {
 
 	res := t.withStore(ctx, g, func(ctx context.Context) *result {
 		if t.stage != stageClaiming {
+			if res := t.revisit(ctx); res != nil {
+				return res
+			}
 			t.beginClaim(t.claimAfter(ClaimRecord{}), steps.History{})
 		}
 		return t.acquire(ctx)

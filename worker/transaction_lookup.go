@@ -41,6 +41,10 @@ func (t *transaction) lookForCommit(ctx context.Context) *result {
 
 // lookUp judges the message by its inbox record, if it has one.
 func (t *transaction) lookUp(ctx context.Context) *result {
+	if t.relocated() {
+		t.relocate(t.home)
+	}
+
 	record, earlier, err := t.findRecord(ctx)
 	if earlier != nil {
 		if record.Claim != nil && t.strands(*earlier) {

@@ -69,6 +69,31 @@ func (t *transaction) relocate(l earlierLocation) {
 	t.commit.Partition = l.partition
 }
 
+// relocated reports whether the transaction is at an earlier location.
+func (t *transaction) relocated() bool {
+	return len(t.earlier) > 0 && (t.commit.Key != t.home.key || t.commit.Partition != t.home.partition)
+}
+
+// revisit judges the record at an earlier location before a claim, or returns home if it is gone.
+// Copies see a released claim as absent and commit under the current settings, so a claim is never
+// begun there: an existing one is only taken over.
+func (t *transaction) revisit(ctx context.Context) *result {
+	for t.relocated() {
+		record, err := t.pipeline.find(ctx, t.commit.Partition, t.commit.DocumentID)
+		switch {
+		case err == nil && !record.ordinary():
+			return t.judge(Outcome{Existing: &record})
+		case err != nil && !errors.Is(err, ErrNotFound):
+			return t.storeFailed(ctx, err)
+		}
+
+		if res := t.lookUp(ctx); res != nil {
+			return res
+		}
+	}
+	return nil
+}
+
 // strands reports whether a run at an earlier location would miss the documents that the current
 // settings give the message, or its record there. A partition that is the message's own has no
 // documents, and in a [TxStore] no partition has any.

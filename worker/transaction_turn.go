@@ -92,7 +92,7 @@ func (t *transaction) footprint(res *result) *turns.Footprint[Read] {
 		}
 	}
 	if t.run.txState.Open { // it has locked the partition, so others would only wait with a connection
-		f.Reads = append(f.Reads, t.home)
+		f.Reads = append(f.Reads, t.home.partition)
 	}
 	for _, change := range t.run.effects.Changes {
 		f.Changes = append(f.Changes, change.ID)

@@ -27,7 +27,7 @@ func (t *transaction) beginTx(ctx context.Context, u *run) {
 	}
 
 	c := t.commit.withoutEffects()
-	c.Partition = t.home
+	c.Partition = t.home.partition
 	if p.claimsOn() && c.Claim == nil { // a reconciler runs under another attempt's claim
 		c.Claim = &ClaimRecord{}
 	}

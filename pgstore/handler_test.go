@@ -382,7 +382,7 @@ func TestEffects_OfDocumentStoresAreInvalid(t *testing.T) {
 func TestTx_NeedsPostgreSQL(t *testing.T) {
 	t.Parallel()
 
-	p, err := worker.NewPipeline(worker.Config{}, &storetest.Mem{}, booking(nil))
+	p, err := worker.NewPipeline(worker.Config{}, storetest.NewMem(), booking(nil))
 	require.NoError(t, err)
 	require.Contains(t, p.Process(t.Context(), message("m", `{}`)).Detail, "pgstore.Store")
 }

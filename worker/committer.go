@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -149,7 +150,7 @@ func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Res
 		c.observers.observe(Event{Kind: EventUnrecorded, DocumentID: t.commit.DocumentID, Err: err})
 	}
 
-	return responseOf(t.export(&t.result))
+	return responseOf(t.export(&t.result), t.formerAttempts)
 }
 
 // passWithRetries retries a lost race, and the commit of a claimed result, which exists only in
@@ -200,12 +201,12 @@ func (r Request) bind(h Handler) Handler {
 	return Route(func(Message) string { return operation }, map[string]Handler{operation: recorded}, RejectUnknown)
 }
 
-func responseOf(r Result) (Response, error) {
+func responseOf(r Result, formerAttempts []string) (Response, error) {
 	switch existing := r.Outcome.Existing; {
 	case r.Committed() && existing != nil, r.Judgement == Incomplete: // the application may delete documents later
 		return Response{
 			Outcome:  existing.Outcome,
-			Repeated: existing.Attempt != r.Commit.Attempt,
+			Repeated: existing.Attempt != r.Commit.Attempt && !slices.Contains(formerAttempts, existing.Attempt),
 			Unsent:   r.Unsent,
 			Stale:    existing.Stale,
 			Ignored:  existing.Ignored,

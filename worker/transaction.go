@@ -43,6 +43,8 @@ type transaction struct {
 	stage stage
 	run   *run   // the latest run, or nil
 	lease *lease // the claim that is or may be held, or nil
+	// formerAttempts are the IDs of discarded attempts, whose writes may have landed late.
+	formerAttempts []string
 
 	turn *turn // the partition turn that is held, or nil
 	// raced is true once a write that the transaction has no response to may have committed the

@@ -82,7 +82,10 @@ func (t *transaction) advance(name string) {
 }
 
 // newAttempt gives the commit an ID that no earlier write has carried.
-func (t *transaction) newAttempt() { t.commit.Attempt = rand.Text() }
+func (t *transaction) newAttempt() {
+	t.formerAttempts = append(t.formerAttempts, t.commit.Attempt)
+	t.commit.Attempt = rand.Text()
+}
 
 // lookedUp records that no inbox record is known to be in the way.
 func (t *transaction) lookedUp() { t.advance("lookedUp") }

@@ -90,6 +90,35 @@ func TestOnce_WorksInsideEveryOpenTransaction(t *testing.T) {
 	b.requireStored(24)
 }
 
+func TestOnce_SQLInsideStepIsInvalid(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	b.claim(worker.Intervene, true)
+
+	for _, id := range []string{"queued", "executed"} {
+		r := b.process(id, pgstore.Handler(
+			func(ctx context.Context, tx pgx.Tx, m worker.Message, d deposit) (worker.Effects, error) {
+				_, err := worker.Once(ctx, m, "charge", func(ctx context.Context) (int64, error) {
+					charges := b.charges.Add(1)
+					if id == "queued" {
+						return charges, pgstore.Queue(ctx, m, insertEntry, id, d.Cents)
+					}
+
+					_, err := tx.Exec(ctx, insertEntry, id, d.Cents)
+					return charges, err
+				})
+				return worker.Effects{}, err
+			}))
+		require.Equal(t, worker.CauseInvalidEffects, r.Cause)
+		require.Contains(t, r.Detail, "inside a Once step")
+
+		require.Equal(t, worker.Created, b.process(id, b.charging(booking(nil))).Judgement)
+	}
+
+	require.EqualValues(t, 2, b.charges.Load())
+	b.requireStored(2)
+}
+
 // A bookkeeper finds that every call in doubt was made, and books it.
 type bookkeeper struct{ worker.Handler }
 

@@ -31,7 +31,8 @@ func Handler[T any](
 // the run holds a connection, its key and its partition, so make slow calls first. Return the error,
 // which may also mean that the message is a duplicate.
 //
-// The worker ends the transaction: its Commit and Rollback methods only return an error. Savepoints
+// Do not use it inside a [worker.Once] step, which a rerun skips. The worker ends the
+// transaction: its Commit and Rollback methods only return an error. Savepoints
 // work, through Begin. Like any [pgx.Tx], it is not safe for concurrent use.
 func Tx(ctx context.Context, m worker.Message) (pgx.Tx, error) {
 	t, err := transactionOf(ctx, m)
@@ -59,5 +60,7 @@ func transactionOf(ctx context.Context, m worker.Message) (*transaction, error) 
 	if !ok {
 		return nil, errors.New("pgstore: the handler is not running in a worker whose store is a pgstore.Store")
 	}
+
+	t.noteStep(ctx)
 	return t, nil
 }

@@ -211,6 +211,25 @@ func TestTx_SupportsSavepointsRowsAndBatches(t *testing.T) {
 	require.Equal(t, 7, b.number(`SELECT sum(cents) FROM accounts`))
 }
 
+func TestTx_ErrorReturnedFromSavepointKeepsItsMeaning(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+
+	for condition, want := range map[string]worker.Cause{
+		"deadlock_detected": worker.CauseStateMoved,
+		"disk_full":         worker.CauseUnavailable,
+		"unique_violation":  worker.CauseRejected,
+	} {
+		r := b.process("m", booking(func(ctx context.Context, tx pgx.Tx) error {
+			return worker.Reject("No", pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
+				_, err := tx.Exec(ctx, `DO $$ BEGIN RAISE `+condition+`; END $$`)
+				return err
+			}))
+		}))
+		require.Equal(t, want, r.Cause, condition)
+	}
+}
+
 func TestTx_UnsendableBatchIsNotOutage(t *testing.T) {
 	t.Parallel()
 

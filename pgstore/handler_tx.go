@@ -14,14 +14,21 @@ type handlerTx struct {
 	session   *session
 	tx        pgx.Tx
 	savepoint bool
+	// noteStep is [transaction.noteStep].
+	noteStep func(context.Context)
 }
 
 var errWorkerEnds = errors.New("pgstore: the worker commits or rolls back the transaction. Return from the " +
 	"handler instead, or use Begin for a savepoint")
 
+func (t *handlerTx) borrow(ctx context.Context) (done func(), err error) {
+	t.noteStep(ctx)
+	return t.session.borrow()
+}
+
 // borrowing makes a call that is over when it returns.
-func borrowing[T any](t *handlerTx, call func() (T, error)) (value T, err error) {
-	done, err := t.session.borrow()
+func borrowing[T any](ctx context.Context, t *handlerTx, call func() (T, error)) (value T, err error) {
+	done, err := t.borrow(ctx)
 	if err != nil {
 		return value, err
 	}
@@ -32,12 +39,12 @@ func borrowing[T any](t *handlerTx, call func() (T, error)) (value T, err error)
 }
 
 func (t *handlerTx) Begin(ctx context.Context) (pgx.Tx, error) {
-	return borrowing(t, func() (pgx.Tx, error) {
+	return borrowing(ctx, t, func() (pgx.Tx, error) {
 		tx, err := t.tx.Begin(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return &handlerTx{session: t.session, tx: tx, savepoint: true}, nil
+		return &handlerTx{session: t.session, tx: tx, savepoint: true, noteStep: t.noteStep}, nil
 	})
 }
 
@@ -49,16 +56,16 @@ func (t *handlerTx) endSavepoint(ctx context.Context, end func(context.Context) 
 		return errWorkerEnds
 	}
 
-	_, err := borrowing(t, func() (struct{}, error) { return struct{}{}, end(ctx) })
+	_, err := borrowing(ctx, t, func() (struct{}, error) { return struct{}{}, end(ctx) })
 	return err
 }
 
 func (t *handlerTx) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
-	return borrowing(t, func() (pgconn.CommandTag, error) { return t.tx.Exec(ctx, sql, args...) })
+	return borrowing(ctx, t, func() (pgconn.CommandTag, error) { return t.tx.Exec(ctx, sql, args...) })
 }
 
 func (t *handlerTx) Prepare(ctx context.Context, name, sql string) (*pgconn.StatementDescription, error) {
-	return borrowing(t, func() (*pgconn.StatementDescription, error) { return t.tx.Prepare(ctx, name, sql) })
+	return borrowing(ctx, t, func() (*pgconn.StatementDescription, error) { return t.tx.Prepare(ctx, name, sql) })
 }
 
 func (t *handlerTx) CopyFrom(
@@ -67,11 +74,11 @@ func (t *handlerTx) CopyFrom(
 	columns []string,
 	source pgx.CopyFromSource,
 ) (int64, error) {
-	return borrowing(t, func() (int64, error) { return t.tx.CopyFrom(ctx, table, columns, source) })
+	return borrowing(ctx, t, func() (int64, error) { return t.tx.CopyFrom(ctx, table, columns, source) })
 }
 
 func (t *handlerTx) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	done, err := t.session.borrow()
+	done, err := t.borrow(ctx)
 	if err != nil {
 		rows, _ := failedBatch(err).Query() //nolint:sqlclosecheck // they are closed, and report err
 		return rows, err
@@ -86,7 +93,7 @@ func (t *handlerTx) Query(ctx context.Context, sql string, args ...any) (pgx.Row
 }
 
 func (t *handlerTx) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
-	done, err := t.session.borrow()
+	done, err := t.borrow(ctx)
 	if err != nil {
 		return failedBatch(err).QueryRow()
 	}
@@ -94,7 +101,7 @@ func (t *handlerTx) QueryRow(ctx context.Context, sql string, args ...any) pgx.R
 }
 
 func (t *handlerTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
-	done, err := t.session.borrow()
+	done, err := t.borrow(ctx)
 	if err != nil {
 		return failedBatch(err)
 	}

@@ -45,8 +45,6 @@ func newSession(c conn, closed func()) *session {
 	return &session{conn: c, socket: c.Conn.Conn().PgConn().Conn(), closed: closed}
 }
 
-func (s *session) handlerTx() pgx.Tx { return &handlerTx{session: s, tx: s.tx} }
-
 // borrow lets the handler use the connection until it calls done, which may be called repeatedly.
 func (s *session) borrow() (done func(), err error) {
 	s.mu.Lock()
@@ -175,8 +173,10 @@ func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 		return invalidEffects("returned while a statement was in progress. Close rows and batches, and scan each QueryRow")
 	case state.status == statusIdle:
 		return errEndedByHandler
-	case state.status != statusFailed && !state.busy, pg == nil:
+	case pg == nil:
 		return nil
+	case state.status != statusFailed && !state.busy && !hasCode(err, pg.Code):
+		return nil // the handler has recovered through a savepoint
 	}
 
 	if fault := s.serverFault(pg); fault != nil {

@@ -8,12 +8,15 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/orderworker/orderworker/internal/oncestep"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
 )
 
 // A transaction is the work of one run. It opens on the handler's first call of [Tx], with one batch
@@ -26,6 +29,9 @@ type transaction struct {
 	message worker.Commit
 	// deadline is when the run times out.
 	deadline time.Time
+
+	// inStep is true once the handler has used the transaction in the function of a Once step.
+	inStep atomic.Bool
 
 	// opening admits one call of open at a time.
 	opening sync.Mutex
@@ -70,9 +76,14 @@ const (
 )
 
 var (
-	errEndedByHandler = invalidEffects("ended its transaction with SQL. Use savepoints instead")
-	errDuplicate      = errors.New("pgstore: the message's key has an inbox record")
-	errFinished       = fmt.Errorf("pgstore: the handler's run has ended: %w", pgx.ErrTxClosed)
+	errEndedByHandler = &worker.UnstorableError{Reason: reason.InvalidEffects, Detail: "The handler ended its " +
+		"transaction with SQL, so the message is not committed. Statements that followed a ROLLBACK in the same " +
+		"call, or on the raw connection, were committed on their own: undo those. Then use savepoints in the " +
+		"handler, and reprocess this message."}
+	errInStep = invalidEffects("used its transaction inside a Once step. A rerun would skip the step and lose that " +
+		"SQL: return a result from the step, and run the SQL after it")
+	errDuplicate = errors.New("pgstore: the message's key has an inbox record")
+	errFinished  = fmt.Errorf("pgstore: the handler's run has ended: %w", pgx.ErrTxClosed)
 )
 
 // endedByHandler reports whether an error comes from the seal.
@@ -119,7 +130,7 @@ func (t *transaction) opened() (pgx.Tx, error) {
 	case t.existing != nil:
 		return nil, errDuplicate
 	case t.session != nil:
-		return t.session.handlerTx(), nil
+		return &handlerTx{session: t.session, tx: t.session.tx, noteStep: t.noteStep}, nil
 	}
 	return nil, t.failure
 }
@@ -227,6 +238,14 @@ func (t *transaction) readExisting(ctx context.Context, c conn) (existing *worke
 	return existing, err
 }
 
+// noteStep records a use inside a Once step, which fails the run when it ends. An error now would
+// fail the step, perhaps after its call, and the call would be repeated.
+func (t *transaction) noteStep(ctx context.Context) {
+	if oncestep.Name(ctx) != "" {
+		t.inStep.Store(true)
+	}
+}
+
 // queue adds a statement for the commit.
 func (t *transaction) queue(sql string, args []any) error {
 	t.mu.Lock()
@@ -262,6 +281,9 @@ func (t *transaction) Finish(e worker.Effects, err error) worker.TxState {
 	}
 	if t.session != nil {
 		state.Err = t.store.judgeRun(t.session.end(), e, err)
+	}
+	if t.inStep.Load() {
+		state.Err = errInStep
 	}
 	return state
 }

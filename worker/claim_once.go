@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"unicode/utf8"
 
+	"github.com/orderworker/orderworker/internal/oncestep"
 	"github.com/orderworker/orderworker/worker/internal/steps"
 )
 
@@ -87,7 +88,7 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 		return value, fmt.Errorf("worker: Once requires a UTF-8 name of 1 to %d bytes", maxStepName)
 	}
 
-	result, err := u.step(ctx, name, func() (any, error) { return fn(context.WithValue(ctx, stepKey{}, name)) })
+	result, err := u.step(ctx, name, func() (any, error) { return fn(oncestep.With(ctx, name)) })
 	if err != nil {
 		return value, err
 	}
@@ -151,14 +152,10 @@ func decodeResult[T any](ledger *steps.Ledger, name string, result []byte) (valu
 	return value, nil
 }
 
-// stepKey is the context key for the name of the step that is being called.
-type stepKey struct{}
-
 // step returns the recorded result of a step, calling fn if there is none.
 func (u *run) step(ctx context.Context, name string, fn func() (any, error)) ([]byte, error) {
 	l := u.lease
-	within, _ := ctx.Value(stepKey{}).(string)
-	result, err := l.ledger.Begin(name, within)
+	result, err := l.ledger.Begin(name, oncestep.Name(ctx))
 	switch {
 	case errors.Is(err, steps.ErrClosed):
 		return nil, ErrClaimLost

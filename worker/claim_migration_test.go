@@ -1,7 +1,9 @@
 package worker_test
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -148,6 +150,47 @@ func TestMigration_EarlierClaimDoesNotCommitBesideCurrentRecord(t *testing.T) {
 		p := b.replica(b.topUp(nil))
 		require.Equal(b, worker.Created, p.Process(b.Context(), afterOverlap()).Judgement)
 		require.NotEqual(b, worker.Created, p.Process(b.Context(), walletMessage()).Judgement)
+		b.requireBalance("a", 10)
+	})
+}
+
+func TestMigration_RedeliveryWaitsForLateWriteUnderEarlierSettings(t *testing.T) {
+	t.Parallel()
+
+	withBank(t, func(b *bank) {
+		b.config.Program = "bank"
+		b.config.Manifest.Source = "orders"
+		_, err := b.committer().Commit(b.Context(), requestWithKey("register"), returning(worker.Ignore(""), nil))
+		require.NoError(b, err)
+
+		// A replica receives the message and stops. Its commit reaches the store 20 seconds later.
+		b.env.SendMessages(&azservicebus.Message{
+			MessageID: new("1"), Body: []byte(`{}`), ApplicationProperties: map[string]any{"account": "p"},
+		})
+		client, err := b.env.Client()
+		require.NoError(b, err)
+		receiver, err := client.NewReceiverForQueue(b.env.Services.Queue.Name, nil)
+		require.NoError(b, err)
+		received, err := receiver.ReceiveMessages(b.Context(), 1, nil)
+		require.NoError(b, err)
+		require.NoError(b, receiver.AbandonMessage(b.Context(), received[0], nil))
+		require.NoError(b, client.Close(b.Context()))
+
+		former := b.replica(worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			time.Sleep(20 * time.Second)
+			return booking(10)(ctx, m)
+		}))
+		var late sync.WaitGroup
+		defer late.Wait()
+		late.Go(func() { former.Process(b.Context(), received[0]) })
+		time.Sleep(time.Second)
+
+		b.config.Admission.Consumer = "renamed"
+		migration := worker.Migration{Reason: "test", Overlap: time.Hour}
+		require.NoError(b, worker.MigrateManifest(b.Context(), b.config, b.open(), migration))
+
+		b.work(booking(10))
+		late.Wait()
 		b.requireBalance("a", 10)
 	})
 }

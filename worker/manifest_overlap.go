@@ -27,7 +27,8 @@ type manifestView struct {
 // An overlap locates records under replaced settings, for messages enqueued up to until.
 type overlap struct {
 	admitter *admission.Admitter
-	err      error // why admitter could not be built
+	err      error     // why admitter could not be built
+	since    time.Time // the migration
 	until    time.Time
 }
 
@@ -59,7 +60,7 @@ func (g *manifestGuard) viewOf(current manifest.Generation, history manifest.Log
 				Fix: "Keep a replaced partition function in PreviousPartitions until then.",
 			}
 		}
-		view.overlaps = append(view.overlaps, overlap{admitter: previous, err: err, until: o.Until})
+		view.overlaps = append(view.overlaps, overlap{admitter: previous, err: err, since: o.Since, until: o.Until})
 	}
 
 	return view, nil

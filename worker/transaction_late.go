@@ -101,6 +101,32 @@ func (t *transaction) inheritedUntil(res *result) time.Time {
 	return t.lockedAt.Add(lateWriteHorizon)
 }
 
+// outlastMigration waits until no write under replaced settings can land any more. The commit would
+// not collide with it. Only a message that may have run before needs to wait, and claims have a
+// record in the way already.
+func (t *transaction) outlastMigration(ctx context.Context, g consumer.Gate) *result {
+	p := t.pipeline
+	if len(t.earlier) == 0 || p.claimsOn() {
+		return nil
+	}
+
+	// The end of a session counts no delivery.
+	redelivered := !t.lockedAt.IsZero() && (t.message.DeliveryCount > 1 || p.config.Sessions)
+	overlaps := p.manifest.view.Load().overlaps
+	if !redelivered || len(overlaps) == 0 {
+		return nil
+	}
+
+	wait := min(time.Until(overlaps[0].since.Add(lateWriteHorizon)), lateWriteHorizon) // clocks differ
+	if wait <= 0 {
+		return nil
+	}
+	if err := g.Sleep(ctx, wait); err != nil {
+		return denied(err)
+	}
+	return nil
+}
+
 // unlessOverridden returns res, unless step returns another result than the one that it is given.
 func (t *transaction) unlessOverridden(
 	ctx context.Context,

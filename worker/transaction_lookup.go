@@ -13,6 +13,12 @@ func (t *transaction) lookFirst(ctx context.Context, g consumer.Gate) *result {
 	first, recheck := t.stage == stageAdmitted, t.recheck
 	t.recheck = false
 
+	if first {
+		if res := t.outlastMigration(ctx, g); res != nil {
+			return res
+		}
+	}
+
 	// While a record blocks the message, each retry looks again: a commit that has no separate
 	// inbox record would not collide with a claim.
 	var res *result

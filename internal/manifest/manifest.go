@@ -181,6 +181,8 @@ func (l Log) Programs() []string {
 // An Overlap is a replaced identity that still applies to messages enqueued before Until.
 type Overlap struct {
 	Identity
+	// Since is when it was replaced.
+	Since time.Time
 	Until time.Time
 }
 
@@ -192,7 +194,7 @@ func (l Log) Overlaps() []Overlap {
 		replaced := l[i-1].Identity
 		replaced.Program = l.Last().Program // not part of a document id
 		if !l[i].OverlapUntil.IsZero() && replaced != l.Last().Identity {
-			overlaps = append(overlaps, Overlap{Identity: replaced, Until: l[i].OverlapUntil})
+			overlaps = append(overlaps, Overlap{Identity: replaced, Since: l[i].At, Until: l[i].OverlapUntil})
 		}
 	}
 	return overlaps

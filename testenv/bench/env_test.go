@@ -2,6 +2,7 @@ package bench_test
 
 import (
 	"context"
+	"io"
 	"net"
 	"strings"
 	"testing"
@@ -204,6 +205,18 @@ func startWorker(
 
 	store, err := cosmosstore.Open(t.Context(), o)
 	require.NoError(t, err)
+	return runWorker(t, c, b, store, h)
+}
+
+type closableStore interface {
+	worker.Store
+	io.Closer
+}
+
+// runWorker starts a worker. Stopping it also closes the store.
+func runWorker(t *testing.T, c worker.Config, b worker.Broker, store closableStore, h worker.HandlerFunc) (stop func()) {
+	t.Helper()
+
 	w, err := worker.New(c, b, store, h)
 	require.NoError(t, err)
 

@@ -32,10 +32,12 @@ type mode struct {
 	pairs int
 	// messages, if set, replaces the backlog size of each workload.
 	messages int
+	// postgres adds the PostgreSQL workloads, which are about round trips.
+	postgres bool
 }
 
 var modes = []mode{
-	{name: "latency", latency: regional, pairs: 1},
+	{name: "latency", latency: regional, pairs: 1, postgres: true},
 	{name: "cpu", latency: noLatency, pairs: 5, messages: 1600},
 }
 
@@ -70,9 +72,9 @@ func TestTable(t *testing.T) {
 	rows := 0
 	for _, m := range modes {
 		rates := pilotRates{}
-		for _, w := range workloads() {
+		for _, w := range slices.Concat(workloads(), postgresWorkloads()) {
 			name := w.name + "/" + m.name
-			if !selected(t, name, w.extra) {
+			if w.postgres && !m.postgres || !selected(t, name, w.extra) {
 				continue
 			}
 
@@ -80,7 +82,7 @@ func TestTable(t *testing.T) {
 				printHeader()
 			}
 			rows++
-			t.Run(name, func(t *testing.T) { compare(t, m, w, rates.fastest(t, m, w)).print(name) })
+			t.Run(name, func(t *testing.T) { compare(t, m, w, rates.fastest(t, m, w)).print(name, w.postgres) })
 		}
 	}
 
@@ -175,8 +177,14 @@ func printHeader() {
 	fmt.Print(strings.NewReplacer(": ", "-:", " ", "-").Replace(rule))
 }
 
-func (p pair) print(name string) {
+func (p pair) print(name string, postgres bool) {
 	w, b := p.worker, p.baseline
+
+	charge := "-" // PostgreSQL has none
+	if !postgres {
+		charge = fmt.Sprintf("%.1f / %.1f", w.charge, b.charge)
+	}
+
 	fmt.Printf(rowFormat,
 		name,
 		fmt.Sprintf("%.0f", w.rate),
@@ -185,7 +193,7 @@ func (p pair) print(name string) {
 		fmt.Sprintf("%.2f", p.ratio()),
 		fmt.Sprintf("%.1f / %.1f", w.handlerRuns, b.handlerRuns),
 		fmt.Sprintf("%.2f / %.2f", w.requests, b.requests),
-		fmt.Sprintf("%.1f / %.1f", w.charge, b.charge),
+		charge,
 		fmt.Sprintf("%d / %d", w.cpu.Microseconds(), b.cpu.Microseconds()),
 	)
 }

@@ -21,15 +21,16 @@ import (
 type trial struct {
 	*env
 	workload    workload
+	database    *database // nil with Cosmos DB
 	handlerRuns atomic.Int64
 }
 
 // A result holds a trial's measurements. All but rate are per message.
 type result struct {
 	rate        float64       // messages per second
-	cpu         time.Duration // includes the emulators
+	cpu         time.Duration // includes the emulators, but not a PostgreSQL server
 	handlerRuns float64
-	requests    float64 // Cosmos DB round trips
+	requests    float64 // round trips to the store
 	charge      float64 // request units
 }
 
@@ -40,6 +41,11 @@ func measure(t *testing.T, n network, w workload, c consumer) result {
 	r := &trial{workload: w}
 	withLabel("emulators for "+c.name, func() { r.env = newEnv(t, n, w.sessionLength > 0) })
 	defer r.close()
+
+	if w.postgres {
+		r.database = newDatabase(t, n.latency)
+		defer r.database.close(t)
+	}
 
 	r.fill()
 	if c.prepare != nil {
@@ -57,6 +63,11 @@ func measure(t *testing.T, n network, w workload, c consumer) result {
 			res.charge += e.Charge
 		}
 	}
+	if w.postgres {
+		r.database.verify(t, w.messages)
+		res.requests = float64(r.database.proxy.RoundTrips())
+	}
+
 	res.requests /= float64(w.messages)
 	res.charge /= float64(w.messages)
 	res.handlerRuns = float64(r.handlerRuns.Load()) / float64(w.messages)

@@ -30,6 +30,8 @@ type workload struct {
 	name string
 	// extra workloads run only in the long form or when selected by name.
 	extra bool
+	// postgres workloads store their messages in PostgreSQL instead of Cosmos DB.
+	postgres bool
 
 	messages      int // backlog with latency
 	bodySize      int // in bytes; defaults to 400

@@ -27,9 +27,9 @@ type Options struct {
 
 	// Schema holds the store's tables. Defaults to "orderworker".
 	Schema string
-	// MaxConns limits the connections of this process. Up to four of them are reserved for claims,
-	// outboxes and probes, so that open transactions cannot starve those. Defaults to 20, which
-	// suits the default concurrency.
+	// MaxConns limits the connections of this process. With claims, up to four are kept from
+	// handlers' transactions, for renewals and steps. Defaults to 20, which leaves room for outboxes
+	// and probes beside the default concurrency.
 	MaxConns int
 	// Isolation is the level of handlers' transactions. Above the default, [pgx.ReadCommitted], a
 	// handler runs again after a serialization failure, and claims are not available.

@@ -14,7 +14,7 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// maxReserved is how many connections handlers' transactions leave to the store's own calls. A
+// maxReserved is how many connections claimed transactions leave to the store's own calls. A
 // handler that calls Once holds one connection while it needs another.
 const maxReserved = 4
 
@@ -24,7 +24,7 @@ type Store struct {
 	pool     *pgxpool.Pool
 	location string
 
-	// transactions is a semaphore for the connections that run handlers' statements.
+	// transactions is a semaphore for the connections that run claimed handlers' statements.
 	transactions chan struct{}
 	// plainReads is true once the role has turned out to lack the privilege to lock records.
 	plainReads atomic.Bool

@@ -138,17 +138,17 @@ func (t *transaction) opened() (pgx.Tx, error) {
 // connect begins the transaction, or returns the record that is in its way.
 func (t *transaction) connect(ctx context.Context) (*session, *worker.Record, error) {
 	s := t.store
-	if err := s.enter(ctx); err != nil {
+	if err := t.enter(ctx); err != nil {
 		return nil, nil, err
 	}
 
 	c, err := s.acquire(ctx)
 	if err != nil {
-		s.leave()
+		t.leave()
 		return nil, nil, err
 	}
 
-	session := newSession(c, s.leave)
+	session := newSession(c, t.leave)
 	taken, err := t.begin(ctx, session)
 	if err == nil && taken {
 		return session, nil, nil
@@ -295,10 +295,10 @@ func (t *transaction) Commit(ctx context.Context, c worker.Commit) (worker.Outco
 		return t.commitOpen(ctx, c)
 	}
 
-	if err := s.enter(ctx); err != nil {
+	if err := t.enter(ctx); err != nil {
 		return worker.Outcome{}, err
 	}
-	defer s.leave()
+	defer t.leave()
 	return s.commit(ctx, c, t)
 }
 
@@ -353,15 +353,24 @@ func (t *transaction) Close() {
 	}
 }
 
-// enter waits until a handler's statements may use a connection.
-func (s *Store) enter(ctx context.Context) error {
+// enter waits until the handler's statements may use a connection. Only a claimed run needs a second
+// one while it holds the first, so only those leave some in reserve.
+func (t *transaction) enter(ctx context.Context) error {
+	if t.message.Claim == nil {
+		return nil
+	}
+
 	select {
-	case s.transactions <- struct{}{}:
+	case t.store.transactions <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return &worker.UnavailableError{Cause: fmt.Errorf(
-			"pgstore: all %d connections for transactions stayed in use: %w", cap(s.transactions), ctx.Err())}
+			"pgstore: all %d connections for transactions stayed in use: %w", cap(t.store.transactions), ctx.Err())}
 	}
 }
 
-func (s *Store) leave() { <-s.transactions }
+func (t *transaction) leave() {
+	if t.message.Claim != nil {
+		<-t.store.transactions
+	}
+}

@@ -19,8 +19,6 @@ import (
 const (
 	// poolSize is small, so that round trips limit the rate and CPU time does not.
 	poolSize = 8
-	// unreserved is how many of those connections pgstore lets handlers' statements use.
-	unreserved = 6
 	// poolConcurrency keeps either side's connections busy, whatever the broker's latency costs it.
 	poolConcurrency = 64
 
@@ -36,13 +34,11 @@ const (
 func postgresWorkloads() []workload {
 	open := postgresWorker(pgstore.Handler(insertInTx))
 	queued := postgresWorker(worker.Typed(insertQueued))
-	loop := func(connections int32) []consumer { return []consumer{postgresLoop(connections)} }
+	loop := []consumer{postgresLoop(poolSize)}
 
 	return []workload{
-		{name: "pg-tx", postgres: true, messages: 640, worker: open, baselines: loop(poolSize)},
-		{name: "pg-tx-6", postgres: true, messages: 640, worker: open, baselines: loop(unreserved)},
-		{name: "pg-queue", postgres: true, messages: 960, worker: queued, baselines: loop(poolSize)},
-		{name: "pg-queue-6", postgres: true, extra: true, messages: 960, worker: queued, baselines: loop(unreserved)},
+		{name: "pg-tx", postgres: true, messages: 640, worker: open, baselines: loop},
+		{name: "pg-queue", postgres: true, messages: 960, worker: queued, baselines: loop},
 		{
 			name: "pg-million", postgres: true, extra: true, messages: 2400,
 			worker:    withInbox("worker", queued, 1_000_000),

@@ -162,8 +162,9 @@ await check("the change feed of a partition key and of the container", async () 
 
 await check("documents expire", async () => {
   await container.items.create({ id: "short", pk: "a", ttl: 1 });
-  equal((await container.item("short", "a").read()).statusCode, 200);
+  await container.items.create({ id: "long", pk: "a", ttl: 3600 });
   await new Promise((r) => setTimeout(r, 2100));
+  equal((await container.item("long", "a").read()).statusCode, 200);
   equal((await container.item("short", "a").read()).statusCode, 404);
 });
 

@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"slices"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/orderworker/orderworker/testenv/postgres"
 )
@@ -152,9 +156,31 @@ func (r *billingRound) crashServer(ctx context.Context, rng *rand.Rand) (bool, e
 	return true, r.database.standby.Resume(repair)
 }
 
+// awaitInvoices waits a while for invoices to be committed in quick succession. The other faults
+// keep the workers from that much of the time, and a stall would then catch none.
+func (r *billingRound) awaitInvoices(ctx, repair context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+
+	last, rises := math.MaxInt, 0
+	_, err := poll(limited, 50*time.Millisecond, func() (bool, error) {
+		n, err := r.database.count(repair, "invoices")
+		rises++
+		if n <= last {
+			rises = 0
+		}
+		last = n
+		return rises == 2, err
+	})
+	return err
+}
+
 // stall stops replication for longer than the workers wait for a commit, so that they cancel theirs
 // and meet them again as records that only the primary has. It reports whether any commit waited.
 func (r *billingRound) stall(ctx, repair context.Context, rng *rand.Rand) (bool, error) {
+	if err := r.awaitInvoices(ctx, repair); err != nil {
+		return false, err
+	}
 	if err := r.database.standby.Stall(repair); err != nil {
 		return false, err
 	}
@@ -183,15 +209,29 @@ func (r *billingRound) promoteStandby(ctx context.Context, rng *rand.Rand) (bool
 		return false, err
 	}
 
-	shown, err := d.count(repair, "invoices")
+	shown, err := r.invoicedOrders(repair)
 	if err != nil {
 		return false, err
 	}
 
-	var kept int
+	// Counts would not do: the standby may also have commits that the primary has not shown yet.
+	var kept []string
 	err = d.failOver(repair, func() (err error) {
-		kept, err = d.count(repair, "invoices")
+		kept, err = r.invoicedOrders(repair)
 		return err
 	})
-	return kept < shown, err
+
+	slices.Sort(kept)
+	return slices.ContainsFunc(shown, func(id string) bool {
+		_, found := slices.BinarySearch(kept, id)
+		return !found
+	}), err
+}
+
+// invoicedOrders returns the orders that have an invoice on the primary.
+func (r *billingRound) invoicedOrders(ctx context.Context) (ids []string, err error) {
+	err = r.database.withConn(ctx, func(conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, "SELECT array(SELECT order_id FROM invoices)").Scan(&ids)
+	})
+	return ids, err
 }

@@ -76,7 +76,17 @@ func (r *billingRound) run(ctx context.Context, length time.Duration) (err error
 	defer func() { err = errors.Join(err, r.Close()) }()
 	r.started = time.Now()
 
-	if err := r.load(ctx, length); err != nil {
+	// A worker holds a redelivered message that the handler rejects for a minute, in case of a late
+	// write. A short round therefore sends such orders only after the faults.
+	if length < time.Minute {
+		r.orders.poisonKinds = refusedOrders
+	}
+
+	err = r.load(ctx, length)
+	for kind := range poisonOrders {
+		err = errors.Join(err, r.sendOne(r.orders.poisonOf(kind)))
+	}
+	if err != nil {
 		return r.withEvidence(errors.Join(err, r.stop()))
 	}
 

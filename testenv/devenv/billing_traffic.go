@@ -35,6 +35,9 @@ var poisonOrders = []struct{ format, reason string }{
 	{`{"orderId":"%s\u0000","customerId":%q,"cents":5}`, "NeverStorable"},
 }
 
+// refusedOrders is the number of poisonOrders, from the first, that never reach the handler.
+const refusedOrders = 2
+
 // A billingStream generates orders for the billing example. It is not safe for concurrent use.
 type billingStream struct {
 	rng    *rand.Rand
@@ -42,10 +45,16 @@ type billingStream struct {
 	recent []billingOrder
 	// poison holds the expected dead-letter reasons, by MessageId.
 	poison map[string]string
+	// poisonKinds is the number of poisonOrders, from the first, that Poison chooses from.
+	poisonKinds int
 }
 
 func newBillingStream(seed uint64) *billingStream {
-	return &billingStream{rng: rand.New(rand.NewPCG(seed, 0xb111)), poison: map[string]string{}}
+	return &billingStream{
+		rng:         rand.New(rand.NewPCG(seed, 0xb111)),
+		poison:      map[string]string{},
+		poisonKinds: len(poisonOrders),
+	}
 }
 
 // Next returns a new order, a copy of a recent one, a conflict with one, or poison.
@@ -79,8 +88,10 @@ func (s *billingStream) Next() traffic.Message {
 }
 
 // Poison returns a message that must be dead-lettered.
-func (s *billingStream) Poison() traffic.Message {
-	p := poisonOrders[s.rng.IntN(len(poisonOrders))]
+func (s *billingStream) Poison() traffic.Message { return s.poisonOf(s.rng.IntN(s.poisonKinds)) }
+
+func (s *billingStream) poisonOf(kind int) traffic.Message {
+	p := poisonOrders[kind]
 	id, customer := s.nextID(), s.customer()
 	s.poison[id] = p.reason
 

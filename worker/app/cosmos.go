@@ -11,6 +11,7 @@ import (
 	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/terms"
+	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
@@ -74,6 +75,9 @@ type cosmosStore struct {
 
 	values settings.Values
 }
+
+// NewGroup opts in to group commit, because this wrapper does not intercept commits.
+func (s cosmosStore) NewGroup(worker.Store) worker.Group { return s.Store.NewGroup(s.Store) }
 
 func (s cosmosStore) Journal() deadletter.Journal { return cosmosJournal{s.Store.Journal()} }
 

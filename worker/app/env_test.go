@@ -189,6 +189,11 @@ func TestSetup_CommitterFollowsTheManifest(t *testing.T) {
 	require.Equal(t, []bool{false, true}, repeated)
 }
 
+func TestRun_AcceptsGroupCommit(t *testing.T) {
+	t.Parallel()
+	newDeployment(t).consume(subscriber(), "m1", "--group-commit")
+}
+
 func TestSources_ChangesSeparateTheRecordsOfTheWholeContainer(t *testing.T) {
 	t.Parallel()
 	changing := renamed("changing")

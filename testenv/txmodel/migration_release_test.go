@@ -24,9 +24,19 @@ func TestEngine_LeavesAReleasedClaimOfEarlierSettings(t *testing.T) {
 		w.db.cut(w.fleet[0].store)
 
 		// After the migration the original takes that claim over, fails once and releases it.
-		c.earlyRuns, c.early = 2, fails
+		w.mu.Lock()
+		c.earlyRuns = 2
+		c.early = fails
+		w.mu.Unlock()
+
+		runs := func() int {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return len(w.runs)
+		}
+
 		w.migrate()
-		for len(w.runs) < 2 {
+		for runs() < 2 {
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(25 * time.Millisecond)

@@ -76,6 +76,7 @@ const (
 // may hold only an Outcome. Any remaining [Once] steps are skipped; [StepDone] continues with them.
 func Done(e Effects) Reconciliation {
 	e.resolved = true
+	e.withoutRecord = false // the commit completes the claim
 	return Reconciliation{found: foundDone, effects: e}
 }
 

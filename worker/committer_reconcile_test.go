@@ -1,0 +1,42 @@
+package worker_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/storetest"
+)
+
+// alwaysDone is a reconciler that finds every call made, and finishes with its effects.
+type alwaysDone worker.Effects
+
+func (e alwaysDone) Reconcile(context.Context, worker.Message) (worker.Reconciliation, error) {
+	return worker.Done(worker.Effects(e)), nil
+}
+
+func TestCommitter_RecordsReconciledOutcomeDespiteWithoutRecord(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		effects := worker.Apply(setBalance("a", 1)).WithoutRecord()
+		effects.Outcome = []byte(`"charged"`)
+		claim := worker.ClaimConfig{Lease: time.Minute, Reconciler: alwaysDone(effects)}
+		c := ticketCommitter(t, worker.Config{Claim: claim}, storetest.NewMem())
+		h := returning(worker.Effects{}, worker.InDoubt(errors.New("no response")))
+
+		_, err := c.Commit(t.Context(), ticketRequest("k"), h)
+		require.Error(t, err)
+
+		for _, repeated := range []bool{false, true} {
+			got, err := c.Commit(t.Context(), ticketRequest("k"), h)
+			require.NoError(t, err)
+			require.Equal(t, worker.Response{Outcome: effects.Outcome, Repeated: repeated}, got)
+		}
+	})
+}

@@ -57,10 +57,10 @@ const (
 type entry struct {
 	Message
 	state state
-	since time.Time     // when state was last set
-	woken chan struct{} // while locked
-	timer *time.Timer   // while deferred
-	group *group        // nil unless an outage may be to blame
+	since time.Time       // when state was last set
+	woken []chan struct{} // one per delivery in Wait, including any that has lost its lock
+	timer *time.Timer     // while deferred
+	group *group          // nil unless an outage may be to blame
 	probe bool
 }
 
@@ -163,7 +163,7 @@ func (l *List) Wait(ctx context.Context, stop <-chan struct{}, m Message) bool {
 	l.mu.Lock()
 	e := l.entryLocked(m.Sequence)
 	e.Message = m
-	e.woken = woken
+	e.woken = append(e.woken, woken)
 	e.set(locked)
 	l.reviewLocked(e)
 	l.unlock()
@@ -181,7 +181,8 @@ func (l *List) Wait(ctx context.Context, stop <-chan struct{}, m Message) bool {
 	l.mu.Lock()
 	defer l.unlock()
 
-	if e.state == locked && e.woken == woken {
+	e.woken = slices.DeleteFunc(e.woken, func(c chan struct{}) bool { return c == woken })
+	if e.state == locked && len(e.woken) == 0 {
 		e.set(running)
 	}
 	return retry && ctx.Err() == nil
@@ -261,7 +262,10 @@ func (l *List) wakeLocked(e *entry) {
 	switch e.state {
 	case locked:
 		e.set(running)
-		close(e.woken)
+		for _, woken := range e.woken {
+			close(woken)
+		}
+		e.woken = nil
 	case deferred:
 		l.queueLocked(e)
 	case running, due:

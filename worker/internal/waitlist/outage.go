@@ -59,7 +59,9 @@ func (l *List) Failed(n Note) (blame Blame, probe bool) {
 
 	e := l.entryLocked(n.Sequence)
 	e.Note = n
-	e.set(running)
+	if e.state != locked { // or else another delivery of the message is waiting
+		e.set(running)
+	}
 	l.reviewLocked(e)
 	if e.group.down() {
 		e.Blame = Outage

@@ -123,14 +123,18 @@ func (c *checker) inDoubt(t trace) bool {
 	copies := c.copiesOf(t)
 	timesOut := c.hasFailure(dependencyHangs, callHangs) // a short handler timeout also ends reads
 	interrupted := c.losesLocks() || c.storeFaults && (len(copies) > 1 || timesOut)
-
-	// A takeover does not resolve the doubt if the handler then ignores the message or the step.
-	needsOperator := c.intervene || c.wasIgnorable(t) || c.maySkipStep(t)
+	needsOperator := c.doubtNeedsOperator(t)
 
 	return c.claims && !c.reconcilesSteps && slices.ContainsFunc(copies, func(t trace) bool {
 		unfinished := interrupted || t.Failure.leavesDoubt() || !c.healthy(t)
 		return needsOperator && unfinished || c.mayLoseRace(t) || c.lostResult(t)
 	})
+}
+
+// doubtNeedsOperator reports whether an attempt in doubt ends in a dead letter. A takeover does not
+// resolve the doubt if the handler then ignores the message or the step.
+func (c *checker) doubtNeedsOperator(t trace) bool {
+	return c.intervene || c.wasIgnorable(t) || c.maySkipStep(t)
 }
 
 // readFailed reports whether a long outage may have ended the read of a run that had recorded no
@@ -144,7 +148,7 @@ func (c *checker) readFailed(t trace) bool {
 			t.at <= began+length && began <= t.settledAt
 	})
 
-	return c.claims && c.intervene && !c.onceOnly && !c.reconcilesSteps && reads && outage
+	return c.claims && c.doubtNeedsOperator(t) && !c.onceOnly && !c.reconcilesSteps && reads && outage
 }
 
 // besideCopy reports whether an operator reprocessed a dead letter while a worker had a copy, and

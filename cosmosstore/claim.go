@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/admission"
 )
 
 // memberClaim is the inbox record member that holds the lease.
@@ -24,6 +25,13 @@ type claimMember struct {
 	DeadLettered bool         `json:"deadLettered,omitempty"`
 	OnceOnly     bool         `json:"onceOnly,omitempty"`
 	Steps        []stepMember `json:"steps,omitempty"`
+	Origin       originMember `json:"origin,omitzero"`
+}
+
+// originMember is an [admission.Origin].
+type originMember struct {
+	DocumentID string `json:"id"`
+	Partition  string `json:"partition"`
 }
 
 // stepMember is a [worker.Step]. The result is JSON in a string, so the service cannot round it.
@@ -66,6 +74,7 @@ func (d document) claim(request map[string]json.RawMessage, now time.Time) *work
 		Released:     m.Released,
 		DeadLettered: m.DeadLettered,
 		OnceOnly:     m.OnceOnly,
+		Origin:       admission.Origin(m.Origin),
 		ETag:         d.etag(),
 		Since:        d.modifiedAt(),
 	}

@@ -88,6 +88,7 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 			DeadLettered: c.Claim.DeadLettered,
 			OnceOnly:     c.Claim.OnceOnly,
 			Steps:        encodeSteps(c.Steps),
+			Origin:       originMember(c.Claim.Origin),
 		}
 	}
 

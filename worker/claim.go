@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/textfmt"
+	"github.com/orderworker/orderworker/worker/admission"
 )
 
 // ErrClaimLost is the handler context's cancellation cause when another attempt has taken over its
@@ -141,6 +142,9 @@ type ClaimRecord struct {
 	DeadLettered bool
 	// OnceOnly is true if the record's steps account for every external call, even if it has none.
 	OnceOnly bool
+	// Origin is set if a migration has moved the claim. In a store that does not keep it, a claim in
+	// doubt moves only after an operator has resolved it.
+	Origin admission.Origin
 	// ETag is the version of the record. A write replaces this version only; without one it creates
 	// the record.
 	ETag string

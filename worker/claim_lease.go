@@ -172,7 +172,7 @@ func (l *lease) outlive(ctx context.Context, returned <-chan struct{}) {
 func (l *lease) forHandler() admission.Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return admission.Claim{Attempt: l.claim.Number, Previous: l.ledger.State().Previous}
+	return admission.Claim{Attempt: l.claim.Number, Previous: l.ledger.State().Previous, Origin: l.claim.Origin}
 }
 
 // takeUsage returns the cost of the writes since the last call, and the latest that got stuck.

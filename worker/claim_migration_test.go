@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/worker"
@@ -50,6 +51,13 @@ func (b *bank) requireTopUpInNewPartition() {
 	b.requireCharges(1)
 }
 
+// failStoreFrom begins a store outage with the nth request from now.
+func (b *bank) failStoreFrom(n int) {
+	for i := range 1000 {
+		b.env.Services.Faults.Add(fault.On("cosmosdb.*").Nth(n + i).Before(fault.Reply(503, 0)))
+	}
+}
+
 func TestMigration_ResumesClaimInNewPartition(t *testing.T) {
 	t.Parallel()
 
@@ -61,14 +69,12 @@ func TestMigration_ResumesClaimInNewPartition(t *testing.T) {
 				b.process("1", followedBy(b.topUp(nil), returning(worker.Effects{}, errors.New("next step failed"))))
 			})
 
-			p, faults := b.replica(b.topUp(nil)), b.env.Services.Faults
-			for i := range 100 {
-				faults.Add(fault.On("cosmosdb.*").Nth(n + i).Before(fault.Reply(503, 0)))
-			}
+			p := b.replica(b.topUp(nil))
+			b.failStoreFrom(n)
 			interrupted = !p.Process(b.Context(), walletMessage()).Committed()
 			require.True(b, interrupted || n > 5, "the outage misses the move")
 
-			faults.Clear()
+			b.env.Services.Faults.Clear()
 			time.Sleep(5 * lease)
 			r := p.Process(b.Context(), walletMessage())
 			require.True(b, r.Committed(), "outage from request %d: %s", n, r.Detail)
@@ -77,13 +83,129 @@ func TestMigration_ResumesClaimInNewPartition(t *testing.T) {
 	}
 }
 
-func TestMigration_ClaimInDoubtMovesOnceResolved(t *testing.T) {
+func TestMigration_ClaimInDoubtCanBeResolved(t *testing.T) {
+	t.Parallel()
+
+	// An outage interrupts the move at the nth request, or begins too late for that.
+	for n, interrupted := 1, true; interrupted; n++ {
+		withClaims(t, worker.Intervene, func(b *bank) {
+			var key string
+			b.migratePartition(func() {
+				key = b.process("1", b.topUp(errNoResponse)).Message.ScopedIdempotencyKey("charge")
+			})
+
+			p := b.replica(b.topUp(nil))
+			b.failStoreFrom(n)
+			interrupted = p.Process(b.Context(), walletMessage()).Cause != worker.CauseClaimExpired
+			b.env.Services.Faults.Clear()
+			require.Equal(b, key, p.Preview(b.Context(), walletMessage()).Message.ScopedIdempotencyKey("charge"))
+
+			r := p.Resolve(b.Context(), walletMessage(), true, []byte(`10`))
+			require.Equal(b, worker.Created, r.Judgement, "outage from request %d: %s", n, r.Detail)
+			b.requireTopUpInNewPartition()
+		})
+	}
+}
+
+// A keyedProvider charges once per idempotency key.
+type keyedProvider struct {
+	charged map[string]bool
+	// lost is how many of the next responses are lost.
+	lost int
+}
+
+func (p *keyedProvider) charge(m worker.Message) (int, error) {
+	p.charged[m.ScopedIdempotencyKey("charge")] = true
+	if p.lost > 0 {
+		p.lost--
+		return 0, errNoResponse
+	}
+	return 10, nil
+}
+
+func (p *keyedProvider) withOnce(ctx context.Context, m worker.Message) (worker.Effects, error) {
+	amount, err := worker.Once(ctx, m, "charge", func(context.Context) (int, error) { return p.charge(m) })
+	if err != nil {
+		return worker.Effects{}, err
+	}
+	return booking(amount)(ctx, m)
+}
+
+func (p *keyedProvider) withoutOnce(ctx context.Context, m worker.Message) (worker.Effects, error) {
+	amount, err := p.charge(m)
+	if err != nil {
+		return worker.Effects{}, err
+	}
+	return booking(amount)(ctx, m)
+}
+
+func (p *keyedProvider) Reconcile(_ context.Context, m worker.Message) (worker.Reconciliation, error) {
+	if p.charged[m.ScopedIdempotencyKey("charge")] {
+		return worker.StepDone("charge", 10), nil
+	}
+	return worker.NotDone(), nil
+}
+
+func TestMigration_RequestInDoubtKeepsItsIdempotencyKeys(t *testing.T) {
+	t.Parallel()
+
+	request := requestWithKey("1")
+	request.Properties["wallet"] = "w"
+
+	for _, how := range []string{"reconciler", "step", "bare claim"} {
+		for n, interrupted := 1, true; interrupted; n++ {
+			withClaims(t, worker.TakeOver, func(b *bank) {
+				provider := &keyedProvider{charged: map[string]bool{}, lost: 2}
+				h := worker.HandlerFunc(provider.withOnce)
+				switch how {
+				case "reconciler":
+					b.config.Claim.Reconciler = provider
+				case "bare claim":
+					h = provider.withoutOnce
+				}
+
+				b.migratePartition(func() {
+					_, err := b.committer().Commit(b.Context(), request, h)
+					require.Error(b, err)
+				})
+
+				b.failStoreFrom(n)
+				_, err := b.committer().Commit(b.Context(), request, h)
+				interrupted = err != nil && provider.lost > 0
+				b.env.Services.Faults.Clear()
+
+				for range 2 {
+					time.Sleep(5 * lease)
+					_, err = b.committer().Commit(b.Context(), request, h)
+				}
+				require.NoError(b, err, "%s, outage from request %d", how, n)
+				require.Len(b, provider.charged, 1, "%s, outage from request %d", how, n)
+
+				wallet, err := b.open().Read(b.Context(), "w", "a")
+				require.NoError(b, err)
+				require.Contains(b, string(wallet.Content), `"n":10`)
+			})
+		}
+	}
+}
+
+// originless is a store from before claims had an origin.
+type originless struct{ *cosmosstore.Store }
+
+func (s originless) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+	c.Claim = new(*c.Claim)
+	c.Claim.Origin = admission.Origin{}
+	return s.Store.Claim(ctx, c)
+}
+
+func TestMigration_ClaimInDoubtNeedsAnOperatorIfTheStoreKeepsNoOrigin(t *testing.T) {
 	t.Parallel()
 
 	withClaims(t, worker.TakeOver, func(b *bank) {
 		b.migratePartition(func() { b.process("1", b.topUp(errNoResponse)) })
 
-		p := b.replica(b.topUp(nil))
+		p, err := worker.NewPipeline(b.config, originless{b.open()}, b.topUp(nil))
+		require.NoError(b, err)
 		require.Equal(b, worker.CauseClaimExpired, p.Process(b.Context(), walletMessage()).Cause)
 
 		r := p.Resolve(b.Context(), walletMessage(), true, []byte(`10`))

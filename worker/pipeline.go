@@ -177,6 +177,10 @@ func (p *Pipeline) preview(ctx context.Context, m *azservicebus.ReceivedMessage)
 		return t, t.export(t.storeFailed(ctx, err))
 	}
 
+	if record.Claim != nil {
+		t.message.Claim.Origin = record.Claim.Origin
+	}
+
 	judged := t.judge(Outcome{Existing: &record})
 	preview := t.export(judged)
 

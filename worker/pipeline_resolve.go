@@ -110,8 +110,13 @@ func (t *transaction) resumeSteps(
 
 // rewriteClaim replaces the steps of an expired claim, and releases it if there are none.
 func (t *transaction) rewriteClaim(ctx context.Context, expired *ClaimRecord, recorded []steps.Step) *result {
-	claim := ClaimRecord{Number: expired.Number, ETag: expired.ETag, Released: len(recorded) == 0}
-	t.beginClaim(claim, steps.History{Steps: recorded})
+	claim := ClaimRecord{Number: expired.Number, Origin: expired.Origin, ETag: expired.ETag, Released: len(recorded) == 0}
+	return t.storeExpired(ctx, claim, steps.History{Steps: recorded})
+}
+
+// storeExpired writes a claim without a lease, which no run will hold.
+func (t *transaction) storeExpired(ctx context.Context, claim ClaimRecord, history steps.History) *result {
+	t.beginClaim(claim, history)
 
 	res := t.acquire(ctx)
 	if t.lease != nil {

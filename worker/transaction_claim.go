@@ -49,7 +49,12 @@ func (t *transaction) claim(ctx context.Context, g consumer.Gate) *result {
 
 // claimAfter returns the claim that follows earlier, which is zero for the first.
 func (t *transaction) claimAfter(earlier ClaimRecord) ClaimRecord {
-	return ClaimRecord{Number: earlier.Number + 1, Lease: t.pipeline.config.Claim.Lease, ETag: earlier.ETag}
+	return ClaimRecord{
+		Number: earlier.Number + 1,
+		Lease:  t.pipeline.config.Claim.Lease,
+		Origin: earlier.Origin,
+		ETag:   earlier.ETag,
+	}
 }
 
 // acquire writes the claim, or judges the record in its place. After an error the claim may be
@@ -119,6 +124,7 @@ func (t *transaction) reconcile(ctx context.Context, judged *result) (steps.Hist
 func (t *transaction) consultReconciler(ctx context.Context, r Reconciler, judged *result) (steps.History, *result) {
 	expired := judged.outcome.Existing
 	res := t.execute(ctx, HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
+		m.Claim.Origin = expired.Claim.Origin
 		return consult(ctx, r, m, expired.history().Steps)
 	}), nil)
 

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/orderworker/orderworker/worker/internal/steps"
+	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
@@ -109,39 +109,27 @@ func (t *transaction) sibling() *transaction {
 	return s
 }
 
-// moveClaim carries the completed steps of a claim in an earlier partition over to the current one.
-// It writes the new claim before it releases the old, so it can be repeated after any failure.
+// moveClaim carries a claim in an earlier partition over to the current one. It writes the new claim
+// before it releases the old, so it can be repeated after any failure.
 func (t *transaction) moveClaim(ctx context.Context, record Record, from earlierLocation) *result {
 	old := t.sibling()
 	old.relocate(from)
 
 	judged := old.judge(Outcome{Existing: &record})
-	switch {
-	case judged.judgement != ClaimExpired:
+	if judged.judgement != ClaimExpired {
 		return judged
-	case record.InDoubt():
-		// In the new partition a repeat or a reconciler would use another idempotency key.
-		return judged.as(CauseClaimExpired, reason.ClaimExpired, judged.detail)
 	}
 
-	if recorded := record.history().Steps; len(recorded) > 0 {
-		moved := t.sibling()
-		res := moved.rewriteClaim(ctx, &ClaimRecord{Number: record.Claim.Number}, recorded)
-		t.account(moved.cost, nil)
-
-		switch {
-		case res == nil, hasSteps(res.outcome.Existing, recorded): // an earlier pass or a copy has moved them
-		case res.outcome.Existing == nil, res.cause == CauseInProgress:
-			return res
-		default:
-			return judged.as(CauseConflict, reason.StepSkipped, fmt.Sprintf(
-				"Step %q was completed for this message before the migration, but the key has another record under "+
-					"the current settings. Nothing was committed. Reverse the call and discard this message.",
-				recorded[0].Name))
-		}
+	origin := cmp.Or(record.Claim.Origin, admission.Origin{DocumentID: old.commit.DocumentID, Partition: from.partition})
+	copied, res := t.copyClaim(ctx, record, origin)
+	switch {
+	case res != nil:
+		return res
+	case !copied:
+		return t.leaveClaim(ctx, judged, from)
 	}
 
-	res := old.rewriteClaim(ctx, record.Claim, nil)
+	res = old.rewriteClaim(ctx, record.Claim, nil)
 	t.account(old.cost, nil)
 	if res != nil {
 		return res
@@ -149,10 +137,66 @@ func (t *transaction) moveClaim(ctx context.Context, record Record, from earlier
 	return t.lookUp(ctx)
 }
 
-// hasSteps reports whether a record, which may be nil, holds all the given steps.
-func hasSteps(r *Record, want []steps.Step) bool {
-	return r != nil && len(r.Steps) >= len(want) && slices.EqualFunc(r.Steps[:len(want)], want,
-		func(got Step, want steps.Step) bool {
-			return got.Name == want.Name && bytes.Equal(got.Result, want.Result)
-		})
+// copyClaim reports whether the record at the transaction's location remembers every call of an
+// expired claim, after writing one if there is room.
+func (t *transaction) copyClaim(ctx context.Context, expired Record, origin admission.Origin) (bool, *result) {
+	if !expired.InDoubt() && len(expired.Steps) == 0 {
+		return true, nil
+	}
+
+	claim := ClaimRecord{Number: expired.Claim.Number, DeadLettered: expired.Claim.DeadLettered, Origin: origin}
+	isCopy := func(r Record) bool { return r.Claim != nil && r.Claim.Origin == origin }
+
+	// The old claim may have been resolved since an interrupted move, which left an outdated copy.
+	current, err := t.pipeline.find(ctx, t.commit.Partition, t.commit.DocumentID)
+	outdated := err == nil && isCopy(current) && current.Claim.Over && !hasSteps(current, expired.Steps)
+	if outdated {
+		claim.ETag = current.Claim.ETag
+	}
+
+	moved := t.sibling()
+	defer func() { t.account(moved.cost, nil) }()
+
+	if outdated || errors.Is(err, ErrNotFound) {
+		if res := moved.storeExpired(ctx, claim, expired.history()); res != nil && res.outcome.Existing == nil {
+			return false, res
+		}
+		current, err = t.pipeline.find(ctx, t.commit.Partition, t.commit.DocumentID)
+	}
+
+	switch {
+	case err != nil:
+		return false, t.storeFailed(ctx, err)
+	case isCopy(current), !expired.InDoubt():
+		return hasSteps(current, expired.Steps), nil
+	case current.Claim != nil && current.Attempt == moved.commit.Attempt:
+		// The store has dropped the origin, so the call would be repeated under another key.
+		return false, moved.rewriteClaim(ctx, current.Claim, nil)
+	}
+	return false, nil
+}
+
+// leaveClaim returns the result for an expired claim that could not be copied.
+func (t *transaction) leaveClaim(ctx context.Context, judged *result, at earlierLocation) *result {
+	_, err := t.pipeline.find(ctx, at.partition, at.key.DocumentID())
+	switch expired := judged.outcome.Existing; {
+	case errors.Is(err, ErrNotFound): // a copy of the message has moved it and gone on
+		return t.lookUp(ctx)
+	case err != nil:
+		return t.storeFailed(ctx, err)
+	case expired.InDoubt():
+		return judged.as(CauseClaimExpired, reason.ClaimExpired, judged.detail)
+	default:
+		return judged.as(CauseConflict, reason.StepSkipped, fmt.Sprintf(
+			"Step %q was completed for this message before the migration, but the key has another record under "+
+				"the current settings. Nothing was committed. Reverse the call and discard this message.",
+			expired.Steps[0].Name))
+	}
+}
+
+// hasSteps reports whether a record holds all the given steps, with those results that are known.
+func hasSteps(r Record, want []Step) bool {
+	return len(r.Steps) >= len(want) && slices.EqualFunc(r.Steps[:len(want)], want, func(got, want Step) bool {
+		return got.Name == want.Name && (want.Result == nil || bytes.Equal(got.Result, want.Result))
+	})
 }

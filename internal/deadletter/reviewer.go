@@ -199,7 +199,7 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 // cannot know which one the handler sent, and a search for the wrong one would find no charge.
 func idempotencyKeys(m worker.Message, name string) string {
 	scoped := m.ScopedIdempotencyKey(name)
-	unscoped := identity.PartDocumentID(m.Key.DocumentID(), name)
+	unscoped := identity.PartDocumentID(cmp.Or(m.Claim.Origin.DocumentID, m.Key.DocumentID()), name)
 	if scoped == unscoped {
 		return scoped
 	}

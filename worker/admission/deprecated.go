@@ -19,8 +19,9 @@ type Refusal = reason.Refusal
 // other, a message that has made its call under one key would repeat it under the other, so switch
 // as docs/upgrading.md describes.
 func (m Message) IdempotencyKey(name string) string {
-	id := m.Key.DocumentID()
-	if run, ok := m.Reader.(interface{ WarnOfUnscopedKey() }); ok && identity.Scope(id, m.Partition) != id {
+	o := m.origin()
+	id := o.DocumentID
+	if run, ok := m.Reader.(interface{ WarnOfUnscopedKey() }); ok && identity.Scope(id, o.Partition) != id {
 		run.WarnOfUnscopedKey()
 	}
 

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -76,6 +77,20 @@ type Claim struct {
 	// PendingStep is the Once step that a reconciler is asked about. It is empty in a handler, and
 	// if the doubt does not concern a step.
 	PendingStep string
+	// Origin is set if a migration has moved the claim.
+	Origin Origin
+}
+
+// An Origin is where a claim began before a migration moved it. The message keeps the idempotency
+// keys of that location, because it may have made calls under them.
+type Origin struct {
+	DocumentID string
+	Partition  string
+}
+
+// origin returns the location from which the message's idempotency keys are derived.
+func (m Message) origin() Origin {
+	return cmp.Or(m.Claim.Origin, Origin{m.Key.DocumentID(), m.Partition})
 }
 
 // A State is a stored document.
@@ -118,7 +133,8 @@ func (m Message) Read(ctx context.Context, id string) (State, error) {
 // A key that is used again after its inbox record has expired gets the same value, because nothing
 // stored tells it from a retry. If senders reuse keys, put an ID from the body into name.
 func (m Message) ScopedIdempotencyKey(name string) string {
-	return identity.PartDocumentID(identity.Scope(m.Key.DocumentID(), m.Partition), name)
+	o := m.origin()
+	return identity.PartDocumentID(identity.Scope(o.DocumentID, o.Partition), name)
 }
 
 // metadataOf copies a message's metadata.

@@ -74,7 +74,6 @@ func (s *Store) execute(ctx context.Context, k *committer) (worker.Outcome, erro
 	}
 
 	k.warnOfContentTTL(ctx)
-	k.warnOfMixedRecords(ctx)
 
 	run := k.run
 	if k.needsReceipt() {
@@ -93,19 +92,6 @@ func (s *Store) execute(ctx context.Context, k *committer) (worker.Outcome, erro
 	o.Calls = k.stats.count
 	o.Charge = k.stats.charge
 	return *o, err
-}
-
-// warnOfMixedRecords reports a separate record in a store whose other commits embed theirs. The two
-// have different ids, so they would not collide.
-func (k *committer) warnOfMixedRecords(ctx context.Context) {
-	c, o := k.commit, k.store.opts
-	forKey := c.ImpliedRecord && c.RecordTTL == 0 // a session's record for one message has a TTL
-	if forKey && !o.InboxRecords && len(o.Types) > 0 && !k.conn.layout.byID() {
-		k.warnOnce(ctx, "changes and created documents keep their inbox records in different places", Finding{
-			Text: "A key can be committed once by a run that creates a document, and again by one that changes documents",
-			Fix:  "Set Changes in app.Program, or Options.InboxRecords (WORKER_INBOX_RECORD=true).",
-		})
-	}
 }
 
 // run writes the plan until it has an outcome. A revised plan is written immediately and does not
@@ -145,6 +131,9 @@ func (k *committer) try(ctx context.Context) (*worker.Outcome, error) {
 	if err := k.resolveVersion(ctx); err != nil {
 		return nil, err
 	}
+	if r, err := k.observeOtherRecord(ctx); r != nil || err != nil {
+		return &worker.Outcome{Existing: r}, err
+	}
 	if err := k.observeRecord(ctx); err != nil {
 		return nil, err
 	}
@@ -180,6 +169,9 @@ func (k *committer) makePlan(ctx context.Context) (err error) {
 	}
 	if err == nil {
 		err = k.planRecord()
+	}
+	if err == nil {
+		err = k.planRecordCopy()
 	}
 	if m, ok := errors.AsType[*worker.MisconfiguredError](err); ok {
 		k.conn.incompatible.Store(m)

@@ -1,6 +1,7 @@
 package cosmosstore
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -25,6 +26,15 @@ func (k *committer) handleConflict(ctx context.Context) (*worker.Outcome, error)
 	}
 
 	r, err := k.lookup().record(ctx, ids)
+	if r != nil && r.Attempt == "" && k.embedsRecord() { // a change with this key may have written it
+		var implied *worker.Record
+		implied, err = k.impliedRecord(ctx)
+		if err != nil {
+			return nil, err
+		}
+		r = cmp.Or(implied, r)
+	}
+
 	unconfirmed := isUnconfirmed(err)
 	if err != nil && !unconfirmed {
 		return nil, err
@@ -63,12 +73,12 @@ func (k *committer) handleChange(ctx context.Context) (*worker.Outcome, error) {
 		return nil, err
 	}
 
-	_, ownRead := findRead(k.ownReads, c.ID)
+	own, ownRead := findRead(k.ownReads, c.ID)
 	_, handlerRead := findRead(k.commit.Reads, c.ID)
 	gone := k.last.class == absent
 
 	switch {
-	case ownRead:
+	case ownRead && (own.ETag != "" || !gone):
 		return nil, nil // the next try reads it again
 	case gone && c.Kind == worker.ChangeDelete && c.ETag == "" && !handlerRead:
 		k.ownReads = append(k.ownReads, worker.Read{ID: c.ID})

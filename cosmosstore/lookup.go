@@ -170,7 +170,7 @@ func isUncertain(err error) bool {
 // complete adds the content and the missing parts to a record.
 func (l lookup) complete(ctx context.Context, found readResult) (*worker.Record, error) {
 	r := found.record(serviceTime(found.response.date))
-	separate := r.DocumentID != l.documentID
+	separate := r.DocumentID != l.documentID || r.Type == storable.TypeInboxRecord && r.Attempt != ""
 	r.DocumentID = l.documentID
 	if r.Unknown != "" || r.Claim != nil { // its parts are unknown or not yet written
 		return &r, nil

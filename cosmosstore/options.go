@@ -45,7 +45,8 @@ type Options struct {
 	// Types lists the document types the handler returns, if known, starting with the first
 	// document's. An incompatible container is then rejected at startup instead of at the first
 	// affected message. Multiple types count as documents of one message, which rules out a
-	// container partitioned by /id.
+	// container partitioned by /id. Without InboxRecords, a handler that returns both documents and
+	// WithoutRecord changes must list them, so that the two collide for one key.
 	Types []string
 	// Outbox declares that the handler sends messages, which are kept in an extra document until
 	// sent. Its only effect is to reject an incompatible container at startup.

@@ -99,6 +99,9 @@ func (k *committer) writeWithReceipt(ctx context.Context, l lookup) (*worker.Out
 	}
 
 	o, err := k.run(ctx)
+	if err == nil && o.Existing != nil {
+		return o, nil
+	}
 	if err == nil {
 		err = l.saveReceipt(ctx, *k.receipt)
 	}

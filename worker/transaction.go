@@ -59,6 +59,8 @@ type transaction struct {
 	result result
 	runs   int
 	cost   cost
+	// replay is the outbox that a duplicate has found, or nil.
+	replay *Unsent
 	// sent holds messages that were sent but not yet marked as sent, and unsent why some were not.
 	sent   *Unsent
 	unsent error
@@ -114,6 +116,7 @@ func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 		}
 	}
 
+	res = t.readReplay(ctx, g, res)
 	if t.runs == runs { // without a new run, the last failure is still the best explanation
 		res = res.after(&t.result)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/worker/internal/consumer"
 )
 
 // releaseTime is the timeout for the first attempt to release a claim after the last pass.
@@ -59,22 +60,49 @@ func (t *transaction) send(ctx context.Context) {
 	}
 }
 
-func (t *transaction) firstSend(ctx context.Context) (*Unsent, error) {
-	u, err := t.toSend(ctx, &t.result)
-
-	// The delivery that committed a young outbox is probably still sending it.
-	duplicate := t.result.judgement == Duplicate
-	for wait := headStart / 16; duplicate && u != nil && u.young() && wait < headStart; wait *= 2 {
-		if !backoff.Sleep(ctx, wait) {
-			return nil, context.Cause(ctx)
-		}
-		u, err = t.toSend(ctx, &t.result)
+// readReplay reads the outbox of a duplicate within its pass, and returns res or the failure to do
+// so. The relay does not replay a reply, so the duplicate must not be completed without it.
+func (t *transaction) readReplay(ctx context.Context, g consumer.Gate, res *result) *result {
+	if res.cause != CauseCommitted || res.judgement != Duplicate || !res.outcome.Existing.Outbox {
+		return res
 	}
 
+	return t.unlessOverridden(ctx, g, res, func(ctx context.Context, unchanged *result) *result {
+		var err error
+		t.replay, err = t.toSend(ctx, res)
+		if err != nil {
+			return t.storeFailed(ctx, err)
+		}
+		return unchanged
+	})
+}
+
+func (t *transaction) firstSend(ctx context.Context) (*Unsent, error) {
+	u, err := t.firstOutbox(ctx)
 	if u == nil {
 		return nil, err
 	}
 	return u, t.pipeline.outboxes.send(ctx, u.replaying(t.message.ReplyTo))
+}
+
+// firstOutbox returns the outbox for [transaction.firstSend], or nil.
+func (t *transaction) firstOutbox(ctx context.Context) (*Unsent, error) {
+	if t.result.judgement != Duplicate {
+		return t.toSend(ctx, &t.result)
+	}
+
+	// The delivery that committed a young outbox is probably still sending it. If that cannot be
+	// confirmed, another copy is better than a missing reply.
+	u := t.replay
+	for wait := headStart / 16; u != nil && u.young() && wait < headStart; wait *= 2 {
+		if !backoff.Sleep(ctx, wait) {
+			return nil, context.Cause(ctx)
+		}
+		if current, err := t.toSend(ctx, &t.result); err == nil {
+			u = current
+		}
+	}
+	return u, nil
 }
 
 // resend retries from the store, because a relay or an operator may have sent or discarded the

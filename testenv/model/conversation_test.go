@@ -31,7 +31,7 @@ func (d dice) applyConversations(s *scenario) {
 		for j := range r.rules {
 			a := &r.rules[j].then
 			a.reply = a.send && d.percent(60)
-			a.replay = a.reply && d.percent(50) && !s.storeFaults // a failed read loses the replay
+			a.replay = a.reply && d.percent(50)
 			a.timeout = a.send && shared && i != s.timeoutRoute() && d.percent(50)
 		}
 	}

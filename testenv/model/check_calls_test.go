@@ -2,6 +2,7 @@ package model_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/orderworker/orderworker/testenv/history"
@@ -152,13 +153,13 @@ func (c *checker) calledBefore(t trace, step string, seq int) bool {
 // checkSkippedSteps checks that a handler that asks for a step learns the truth, and that the last
 // run of one that does not ask has no say after the call was made.
 func (c *checker) checkSkippedSteps() {
-	lastSkip := map[int64]history.Event{}
+	lastSkips := map[int64][]history.Event{}
 	for _, e := range c.events {
 		switch e.Op {
 		case opRun:
-			delete(lastSkip, e.Sequence)
+			delete(lastSkips, e.Sequence)
 		case opSkip:
-			lastSkip[e.Sequence] = e
+			lastSkips[e.Sequence] = append(lastSkips[e.Sequence], e)
 		case opReadStep:
 			t := c.traces[e.Sequence-1]
 			want := int64(0)
@@ -171,8 +172,8 @@ func (c *checker) checkSkippedSteps() {
 		}
 	}
 
-	for number, e := range lastSkip {
-		t := c.traces[number-1]
+	for _, e := range slices.Concat(slices.Collect(maps.Values(lastSkips))...) {
+		t := c.traces[e.Sequence-1]
 		if (len(t.commits) > 0 || t.outcome.rejectedByRule()) && c.calledBefore(t, e.Key, e.Seq) {
 			c.report("step skipped unnoticed", "event %d: %v is %s", e.Seq, t.message, t.outcome)
 		}

@@ -188,7 +188,7 @@ func (c *checker) migratedInDoubt(t trace) bool {
 			last = v
 		}
 	}
-	pending := slices.ContainsFunc(last.steps(), func(s storedStep) bool { return s.Result == "" })
+	pending := len(last.pendingSteps()) > 0
 
 	return c.migration.movesClaims() && last.held() && (pending || len(last.steps()) == 0 && !c.onceOnly)
 }

@@ -120,30 +120,6 @@ func (u *run) callBeforeCommit(ctx context.Context, a action) error {
 	return nil
 }
 
-// skip leaves out a step that an earlier run may have made.
-func (u *run) skip(ctx context.Context, step string) error {
-	if !u.route.compensates {
-		u.replica.log(opSkip, u.arrival, step, "")
-		return nil
-	}
-
-	result, _, err := worker.OnceResult[int64](ctx, u.m, step)
-	if err == nil {
-		u.replica.log(opReadStep, u.arrival, step, fmt.Sprint(result))
-	}
-
-	return err
-}
-
-// once passes the amount through the step's result, so a wrong result shows in the documents.
-func (u *run) once(ctx context.Context, step string) (err error) {
-	u.amount, err = worker.Once(ctx, u.m, step, func(ctx context.Context) (int64, error) {
-		return u.amount, u.call(ctx, step)
-	})
-
-	return err
-}
-
 // think lets other messages and incidents interleave with a handler.
 func (u *run) think() {
 	limit := 20 * time.Millisecond

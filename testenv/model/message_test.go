@@ -84,7 +84,7 @@ const (
 	dependencyHangs failure = "unavailable after a timeout"
 	slow            failure = "slow" // every run takes slowRun
 
-	// These apply to the handler's last external call.
+	// These apply to the handler's last external call, and for odd amounts to its companion.
 	callRefused  failure = "call refused"
 	responseLost failure = "response lost" // once, after the call has had its effect
 	callHangs    failure = "call hangs"    // likewise

@@ -98,6 +98,7 @@ func (w *world) migrate() {
 		require.Less(w.t, w.elapsed(), giveUp, "the migration keeps failing")
 		time.Sleep(time.Second)
 	}
+	w.overlapUntil = time.Now().Add(w.overlap())
 
 	w.startFleet()
 }
@@ -110,7 +111,7 @@ func (r *replica) recordMigration() error {
 	}
 	defer store.Close()
 
-	return worker.MigrateManifest(ctx, r.config(), store, worker.Migration{Reason: "model", Overlap: 14 * day})
+	return worker.MigrateManifest(ctx, r.config(), store, worker.Migration{Reason: "model", Overlap: r.world.overlap()})
 }
 
 // copyDocuments copies the handlers' documents to their new partitions, and leaves the records.

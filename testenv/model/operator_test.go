@@ -75,9 +75,7 @@ func (w *world) review(d dice) {
 		StopsSessions:   w.stopSessions,
 		Lock:            lockDuration,
 		Duplicates:      deadletter.DuplicateDetection{Known: true},
-	}
-	if w.migration != noMigration {
-		settings.OverlapUntil = time.Now().Add(day)
+		OverlapUntil:    w.overlapUntil,
 	}
 
 	o := operator{w, deadletter.NewReviewer(broker, pipeline, &journaltest.Memory{}, settings)}
@@ -178,11 +176,9 @@ func (o operator) resubmit(letter servicebus.Snapshot) {
 func (o operator) reprocess(letter servicebus.Snapshot) {
 	m := o.copyOf(letter, viaReprocess)
 	o.apply(m, func() deadletter.Result {
-		claim, held := o.claimOf(m)
-		inDoubt := held && (claim.pendingStep() != "" || len(claim.steps()) == 0)
-		if inDoubt && outcome(letter.DeadLetterReason) == claimExpired {
+		for _, step := range o.doubtsOf(m, letter) {
 			resolve := command(deadletter.Resolve)
-			resolve.Choice.Resolution = o.finding(m, claim.pendingStep())
+			resolve.Choice.Resolution = o.finding(m, step)
 			if result := o.act(resolve, letter); result.Removed() {
 				return result
 			}
@@ -190,6 +186,18 @@ func (o operator) reprocess(letter servicebus.Snapshot) {
 
 		return o.act(command(deadletter.Reprocess), letter)
 	})
+}
+
+// doubtsOf returns the steps that a dead letter has in doubt, or "" for a call without Once.
+func (o operator) doubtsOf(m *message, letter servicebus.Snapshot) []string {
+	switch claim, held := o.claimOf(m); {
+	case !held || outcome(letter.DeadLetterReason) != claimExpired:
+		return nil
+	case len(claim.steps()) == 0:
+		return []string{""}
+	default:
+		return claim.pendingSteps()
+	}
 }
 
 // resolvedOutcome is what an operator records for a call that was made without Once.

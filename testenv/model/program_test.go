@@ -36,6 +36,9 @@ type route struct {
 	rules []rule
 	call  callStyle
 	style readStyle
+
+	companion companion
+	limit     stepLimit
 	// compensates is true if a run that leaves out a step asks whether an earlier run made it.
 	compensates bool
 	// ownPartition is true if the container is partitioned on /id, so the view has no records.
@@ -179,6 +182,12 @@ func (r route) alwaysRecordsStep() bool {
 
 func (r route) String() string {
 	text := fmt.Sprintf("%s %v %s", r.style, r.reads, r.call)
+	if r.companion != noCompanion {
+		text += ", " + string(r.companion)
+	}
+	if r.limit != noLimit {
+		text += ", " + string(r.limit)
+	}
 	if r.peek != "" {
 		text += ", after ReadUnprotected " + r.peek
 	}

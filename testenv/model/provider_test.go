@@ -11,8 +11,9 @@ import (
 
 // The external calls.
 const (
-	charge = "charge"
-	notify = "notify"
+	charge  = "charge"
+	notify  = "notify"
+	reserve = "reserve"
 )
 
 // A provider is the external system. It does not deduplicate, but can say which calls it has had.
@@ -30,8 +31,9 @@ func (p *provider) wasCalled(m *message, step string) bool {
 }
 
 func (p *provider) forget(m *message) {
-	p.called.Delete(effect{m.identity(), charge})
-	p.called.Delete(effect{m.identity(), notify})
+	for _, step := range []string{charge, notify, reserve} {
+		p.called.Delete(effect{m.identity(), step})
+	}
 }
 
 // call makes a request to the provider.
@@ -42,7 +44,7 @@ func (u *run) call(ctx context.Context, step string) error {
 	}
 
 	f := u.arrival.failure()
-	if u.route.call == twoSteps && step == charge || w.elapsed() >= f.end() {
+	if u.route.firstOfTwo(step) || step == reserve && u.arrival.Amount%2 == 0 || w.elapsed() >= f.end() {
 		f = ""
 	}
 	if f == callRefused {

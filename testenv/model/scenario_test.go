@@ -30,7 +30,7 @@ type features struct {
 	lagMillis                         int
 
 	sessions, outbox, lookFirst, deferral, claims, intervene bool
-	groupCommit, onceOnly, reconcilesSteps                   bool
+	groupCommit, onceOnly, reconcilesSteps, elaborateSteps   bool
 	layout                                                   keyLayout
 	defaultTTL, uniqueKey, viewExists                        bool
 	storeFaults, brokerFaults, restarts                      bool
@@ -43,6 +43,7 @@ type features struct {
 	backlog                  bool // the queue begins with many messages that are scheduled for much later
 	embedded                 bool // inbox records are in the first document; with mixedOptIns, in some replicas
 	migration                migration
+	shortOverlap             bool // of the migration; it ends before the operator acts
 	operator                 bool // works through the dead letters at the end
 	stopSessions             bool // at a dead letter, until the operator has removed it
 	conversations            bool // handlers reply, and send timeouts to their own queue
@@ -149,6 +150,7 @@ func generate(seed uint64) *scenario {
 	d.applyGroupCommit(s)
 	d.applyOnceOnly(s)
 	d.applyClaimsRollOut(s)
+	d.applySteps(s)
 	d.applyQuietDay(s)
 	d.applyKeySourceMigration(s)
 	d.applyDefaultPartition(s)
@@ -157,6 +159,7 @@ func generate(seed uint64) *scenario {
 	d.applyStall(s)
 	d.applyStoppedSessions(s)
 	d.applyLongOutage(s)
+	d.applyShortOverlap(s)
 
 	return s
 }

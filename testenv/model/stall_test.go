@@ -29,7 +29,9 @@ func (d dice) applyStall(s *scenario) {
 	}
 
 	s.stall = stallAfterReads
-	if slices.ContainsFunc(s.routes, func(r route) bool { return r.call != noCall }) && d.percent(50) {
+	calls := slices.ContainsFunc(s.routes, func(r route) bool { return r.call != noCall })
+	limited := slices.ContainsFunc(s.routes, func(r route) bool { return r.limit != noLimit })
+	if calls && !limited && d.percent(50) {
 		s.stall = stallInCall
 	}
 	s.stallFrom = oneOf(d, 0, d.moment(50*time.Millisecond))

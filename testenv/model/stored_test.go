@@ -90,15 +90,15 @@ func (s stored) step(name string) (storedStep, bool) {
 	return s.steps()[i], true
 }
 
-// pendingStep returns the name of the first step without a result, or "".
-func (s stored) pendingStep() string {
+// pendingSteps returns the names of the steps without a result.
+func (s stored) pendingSteps() (names []string) {
 	for _, step := range s.steps() {
 		if step.Result == "" {
-			return step.Name
+			names = append(names, step.Name)
 		}
 	}
 
-	return ""
+	return names
 }
 
 // ownedByStore reports whether an id is one of the store's own documents.

@@ -41,6 +41,8 @@ type world struct {
 	history  *history.Log
 	provider provider
 
+	overlapUntil time.Time // zero before a migration
+
 	fleetMu      sync.Mutex
 	fleet        []*replica
 	everStarted  []*replica
@@ -134,6 +136,9 @@ func (w *world) run() observation {
 	}
 	w.settle()
 
+	if w.shortOverlap {
+		w.outlastOverlap()
+	}
 	if w.operator {
 		w.workThroughDeadLetters()
 	}

@@ -1,0 +1,152 @@
+package model_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/orderworker/orderworker/worker"
+)
+
+// A companion is how the step reserve accompanies a handler's last step. Both can then be in doubt.
+type companion string
+
+const (
+	noCompanion companion = ""
+	nested      companion = "with a nested step"
+	concurrent  companion = "beside another step"
+)
+
+// A stepLimit is where a handler gives its steps a timeout of their own.
+type stepLimit string
+
+const (
+	noLimit     stepLimit = ""
+	limitInside stepLimit = "a timeout inside Once"
+	limitAround stepLimit = "a timeout around Once" // which also applies to the step's writes
+)
+
+const stepTimeout = 3 * time.Second
+
+// applySteps elaborates the steps of some programs that use Once, and lets more of their calls fail.
+func (d dice) applySteps(s *scenario) {
+	if !slices.ContainsFunc(s.routes, func(r route) bool { return r.call.usesOnce() }) || !d.percent(50) {
+		return
+	}
+
+	s.elaborateSteps = true
+	for i := range s.routes {
+		if r := &s.routes[i]; r.call.usesOnce() {
+			r.companion = oneOf(d, noCompanion, nested, concurrent)
+			r.limit = oneOf(d, noLimit, limitInside, limitAround)
+		}
+	}
+
+	for range 2 {
+		d.failCall(s, oneOf(d, s.messages...).key)
+	}
+}
+
+// failCall lets the last call of a key's healthy messages fail.
+func (d dice) failCall(s *scenario, key string) {
+	f := oneOf(d, callRefused, responseLost, responseLost, callHangs)
+	for _, m := range s.messages {
+		if m.key == key && m.Failure == "" {
+			m.Failure = f
+		}
+	}
+}
+
+// firstOfTwo reports whether another step follows this one after the reads.
+func (r route) firstOfTwo(step string) bool { return r.call == twoSteps && step == charge }
+
+// once passes the amount through the results of the steps, so a wrong result shows in the documents.
+func (u *run) once(ctx context.Context, step string) (err error) {
+	switch {
+	case u.route.companion == noCompanion || u.route.firstOfTwo(step):
+		u.amount, err = u.step(ctx, step, u.calling(step))
+	case u.route.companion == nested:
+		u.amount, err = u.step(ctx, step, func(ctx context.Context) (int64, error) {
+			reserved, err := u.step(ctx, reserve, u.calling(reserve))
+			if err != nil {
+				return 0, err
+			}
+			return reserved, u.call(ctx, step)
+		})
+	default:
+		u.amount, err = u.besideReserve(ctx, step)
+	}
+
+	return err
+}
+
+func (u *run) besideReserve(ctx context.Context, step string) (int64, error) {
+	var reserved int64
+	reserveErr := make(chan error)
+	go func() {
+		var err error
+		reserved, err = u.step(ctx, reserve, u.calling(reserve))
+		reserveErr <- err
+	}()
+
+	result, err := u.step(ctx, step, u.calling(step))
+	err = errors.Join(err, <-reserveErr)
+
+	return min(result, reserved), err
+}
+
+type stepFunc = func(context.Context) (int64, error)
+
+func (u *run) calling(step string) stepFunc {
+	return func(ctx context.Context) (int64, error) { return u.amount, u.call(ctx, step) }
+}
+
+// step calls Once, under the route's timeout.
+func (u *run) step(ctx context.Context, name string, f stepFunc) (int64, error) {
+	if u.route.limit == limitInside {
+		f = limited(f)
+	}
+
+	once := func(ctx context.Context) (int64, error) { return worker.Once(ctx, u.m, name, f) }
+	if u.route.limit == limitAround {
+		once = limited(once)
+	}
+
+	return once(ctx)
+}
+
+func limited(f stepFunc) stepFunc {
+	return func(ctx context.Context) (int64, error) {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		defer cancel()
+
+		return f(ctx)
+	}
+}
+
+// skip leaves out a step that an earlier run may have made, and its companion. The result of a step
+// accounts for those nested in it.
+func (u *run) skip(ctx context.Context, step string) error {
+	done, err := u.skipOne(ctx, step)
+	if err == nil && (u.route.companion == concurrent || u.route.companion == nested && !done) {
+		_, err = u.skipOne(ctx, reserve)
+	}
+
+	return err
+}
+
+func (u *run) skipOne(ctx context.Context, step string) (done bool, err error) {
+	if !u.route.compensates {
+		u.replica.log(opSkip, u.arrival, step, "")
+		return false, nil
+	}
+
+	result, done, err := worker.OnceResult[int64](ctx, u.m, step)
+	if err == nil {
+		u.replica.log(opReadStep, u.arrival, step, fmt.Sprint(result))
+	}
+
+	return done, err
+}

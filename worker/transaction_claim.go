@@ -276,6 +276,10 @@ func (t *transaction) unclaimRecordless(ctx context.Context, g consumer.Gate) *r
 // concludeClaim deals with the claim after a run. It returns res or what overrides it.
 func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *result) *result {
 	l := t.lease
+	if l == nil && res.cause == CauseIgnored && t.stage.prepared() && t.commit.Claim != nil { // after [Done]
+		t.withdrawCommit()
+		return t.recordIgnored(ctx, g, res)
+	}
 	if l == nil || t.run == nil {
 		return res
 	}
@@ -283,9 +287,7 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 	// Releasing the claim on a message that had external effects would let a duplicate repeat them.
 	calls := l.ledger.State()
 	if res.cause == CauseIgnored && !calls.Empty() && (t.stage.prepared() || calls.Completed) {
-		t.commit.Reads = nil // confirm has checked them
-		t.prepare(Effects{ignored: res.reason}, nil)
-		res = t.withStore(ctx, g, t.write)
+		res = t.recordIgnored(ctx, g, res)
 	}
 
 	switch inDoubt := l.ledger.State().InDoubt; {
@@ -309,6 +311,13 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 		return t.withStore(ctx, g, release).after(res)
 	}
 	return res
+}
+
+// recordIgnored completes the claim of an ignored message with the inbox record alone.
+func (t *transaction) recordIgnored(ctx context.Context, g consumer.Gate, ignored *result) *result {
+	t.commit.Reads = nil // confirm has checked them
+	t.prepare(Effects{ignored: ignored.reason}, nil)
+	return t.withStore(ctx, g, t.write)
 }
 
 // forbidsRerun reports whether a claim in doubt needs an operator after its commit has lost a race.

@@ -57,20 +57,13 @@ func (c *checker) expiredBetween(t trace, from, to int) bool {
 	})
 }
 
-// vacatedBetween reports whether a message's record came to count as absent between two events.
-func (c *checker) vacatedBetween(t trace, from, to int) bool {
-	return c.expiredBetween(t, from, to) || slices.ContainsFunc(c.versionsOf(t, from), func(v version) bool {
-		return v.Request.Claim.Released && v.event.Seq < to
-	})
-}
-
 // checkIdempotencyKeys checks that each effect has one key, and each key one effect. A key derives
-// from the settings, so a migration may change it. A claim keeps its key until it is released
-// without a call, or its record expires.
+// from the settings, so a migration may change it. A claim that has made a call keeps its key
+// until its record expires.
 func (c *checker) checkIdempotencyKeys() {
 	keys, effects := map[effect]history.Event{}, map[string]effect{}
 	for _, e := range c.events {
-		if e.Op == opMigrated {
+		if e.Op == opMigrated && !c.claims {
 			clear(keys)
 		}
 		if e.Op != opUseKey {
@@ -80,7 +73,7 @@ func (c *checker) checkIdempotencyKeys() {
 		t := c.traces[e.Sequence-1]
 		call := effect{t.identity(), e.Key}
 		last, used := keys[call]
-		if used && last.Note != e.Note && (c.migration == noMigration || !c.vacatedBetween(t, last.Seq, e.Seq)) {
+		if used && last.Note != e.Note && (c.migration == noMigration || !c.expiredBetween(t, last.Seq, e.Seq)) {
 			c.report("idempotency key changed", "%v: %s, then %s", call, last.Note, e.Note)
 		}
 		if other, used := effects[e.Note]; used && other != call {

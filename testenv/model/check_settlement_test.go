@@ -111,7 +111,7 @@ func (c *checker) excused(t trace) bool {
 	case stepSkipped:
 		return c.skippedStep(t)
 	case claimExpired, unapplied, failed:
-		return t.outcome != claimExpired && c.skippedStep(t) || c.migratedInDoubt(t) || c.behindClaim(t) ||
+		return t.outcome != claimExpired && c.skippedStep(t) || c.behindClaim(t) ||
 			c.besideCopy(t) || c.uneditable(t) || c.inDoubt(t) || c.readFailed(t)
 	}
 
@@ -175,22 +175,6 @@ func (c *checker) behindClaim(t trace) bool {
 	_, claimed := c.states[t.partition][t.settledIn].claimed[t.identity()]
 
 	return claimed && c.claimsRollOut && c.faulty()
-}
-
-// migratedInDoubt reports whether a message's claim was in doubt when its partition changed. Only
-// an operator can move such a claim.
-func (c *checker) migratedInDoubt(t trace) bool {
-	migration := slices.IndexFunc(c.events, func(e history.Event) bool { return e.Op == opMigrated })
-
-	var last version
-	for _, v := range c.versionsOf(t, 0) {
-		if v.event.Seq <= migration {
-			last = v
-		}
-	}
-	pending := len(last.pendingSteps()) > 0
-
-	return c.migration.movesClaims() && last.held() && (pending || len(last.steps()) == 0 && !c.onceOnly)
 }
 
 // rerunnable reports whether the worker knows enough about a message's calls to run it again.

@@ -32,6 +32,8 @@ func (w *world) request(m *message) {
 			time.Sleep(5 * time.Second)
 		}
 	}
+
+	w.abandoned.Store(previous.number, previous)
 }
 
 // clientDeadline returns when nothing that has happened so far excuses a failed request any more.

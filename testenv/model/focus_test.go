@@ -22,6 +22,7 @@ const (
 	sagas         focus = "sagas"
 	slowReader    focus = "slow reader"
 	ownPartitions focus = "partitioned on /id"
+	movedDoubt    focus = "migration in doubt"
 	rollback      focus = "deferral turned off"
 )
 
@@ -32,7 +33,7 @@ func (d dice) applyFocus(s *scenario) {
 	}
 
 	s.focus = oneOf(d, sessionOrder, sessionOrder, externalCalls, externalCalls, hotDocument, hotDocument,
-		lateWrites, lateWrites, sagas, sagas, sagas, slowReader, ownPartitions, rollback)
+		lateWrites, lateWrites, sagas, sagas, sagas, slowReader, ownPartitions, rollback, movedDoubt)
 	switch s.focus {
 	case sessionOrder:
 		d.focusOnSessionOrder(s)
@@ -50,6 +51,8 @@ func (d dice) applyFocus(s *scenario) {
 		d.focusOnOwnPartitions(s)
 	case rollback:
 		d.focusOnRollback(s)
+	case movedDoubt:
+		d.focusOnMovedDoubt(s)
 	}
 }
 

@@ -52,6 +52,24 @@ func (d dice) chooseMigration(s *scenario) {
 	}
 }
 
+// focusOnMovedDoubt migrates while calls are in doubt. Most clients retry only after that.
+func (d dice) focusOnMovedDoubt(s *scenario) {
+	s.claims = true
+	s.intervene = d.percent(50)
+	s.requests = true
+	s.patientClients = d.percent(80)
+	s.quietDay = false
+	s.recordsExpire = false
+	d.chooseMigration(s)
+	d.redraw(s)
+
+	for _, m := range s.messages {
+		if d.percent(50) {
+			d.failCall(s, m.key)
+		}
+	}
+}
+
 // applyKeySourceMigration changes the key source instead of the consumer name in some scenarios.
 func (d dice) applyKeySourceMigration(s *scenario) {
 	if s.migration == newConsumer && d.percent(50) {

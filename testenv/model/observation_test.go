@@ -89,6 +89,9 @@ func (o observation) translate() {
 		var writes []history.Write
 		for _, w := range e.Writes {
 			s := decode(w)
+			if s.Type == "inboxRecord" && !ownedByStore(w.ID) { // a copy that keeps a create from the key's id
+				continue
+			}
 			if s.Type == "entry" {
 				entries[e.Partition+w.ID] = o.arrivals[s.By-1].entryID() + s.Request.Part
 			}

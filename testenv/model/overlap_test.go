@@ -29,9 +29,20 @@ func (f features) overlap() time.Duration {
 }
 
 // outlastOverlap waits until the overlap has ended. No replica runs meanwhile, which saves CPU time.
+// Clients that never got an answer then try once more.
 func (w *world) outlastOverlap() {
 	w.stopFleet()
 	time.Sleep(time.Until(w.overlapUntil) + time.Minute)
 	w.account.Purge()
 	w.startFleet()
+
+	if w.migration == newConsumer { // a claim stays under the former name, where a retry no longer looks
+		return
+	}
+	for _, last := range w.abandoned.Range {
+		again := *last.(*message)
+		again.retries = last.(*message)
+		w.clients.Go(func() { w.attempt(&again) })
+	}
+	w.clients.Wait()
 }

@@ -55,10 +55,15 @@ func (d dice) embedRecords(s *scenario) {
 	}
 }
 
-// restrictEffects makes a program that only creates documents, or only writes without a record. A
+// restrictEffects makes a program that creates documents, writes without a record, or does both. A
 // migration gives every key another partition, so there are then no documents to read.
 func (d dice) restrictEffects(s *scenario) {
-	withoutRecords := s.migration == noMigration && d.percent(15)
+	withoutRecords := 0 // percent of the actions
+	if s.migration == noMigration {
+		withoutRecords = oneOf(d, 0, 0, 0, 50, 50, 100)
+	}
+	s.mixedRecords = withoutRecords == 50
+
 	for i := range s.routes {
 		r := &s.routes[i]
 		if r.style == byQuery { // only a change would validate it
@@ -72,7 +77,7 @@ func (d dice) restrictEffects(s *scenario) {
 		for j, rule := range r.rules {
 			switch a := rule.then; {
 			case a.verb != commit:
-			case withoutRecords:
+			case d.percent(withoutRecords):
 				r.rules[j].then = d.commitWithoutRecord()
 			default:
 				r.rules[j].then = action{

@@ -19,7 +19,7 @@ const (
 // A provider is the external system. It does not deduplicate, but can say which calls it has had.
 type provider struct {
 	calls  atomic.Int64
-	called sync.Map // of effect
+	called sync.Map // the idempotency key of the latest call, by effect
 }
 
 // An effect is what an external call should cause only once.
@@ -28,6 +28,12 @@ type effect struct{ identity, step string }
 func (p *provider) wasCalled(m *message, step string) bool {
 	_, called := p.called.Load(effect{m.identity(), step})
 	return called
+}
+
+// knowsKey is wasCalled for a reconciler, which asks by idempotency key.
+func (p *provider) knowsKey(m *message, step, key string) bool {
+	used, _ := p.called.Load(effect{m.identity(), step})
+	return used == key
 }
 
 func (p *provider) forget(m *message) {
@@ -56,8 +62,9 @@ func (u *run) call(ctx context.Context, step string) error {
 		op = opCallInDoubt
 	}
 
-	_, repeated := w.provider.called.Swap(effect{u.arrival.identity(), step}, true)
-	r.log(opUseKey, u.arrival, step, u.m.ScopedIdempotencyKey(step))
+	key := u.m.ScopedIdempotencyKey(step)
+	_, repeated := w.provider.called.Swap(effect{u.arrival.identity(), step}, key)
+	r.log(opUseKey, u.arrival, step, key)
 	r.log(op, u.arrival, step, fmt.Sprint("claim ", u.m.Claim.Attempt))
 	w.afterCall(r)
 	u.think()

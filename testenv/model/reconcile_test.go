@@ -20,7 +20,7 @@ type reconciling struct{ generated }
 
 func (h reconciling) Reconcile(ctx context.Context, m worker.Message) (worker.Reconciliation, error) {
 	w := h.replica.world
-	if !w.provider.wasCalled(w.arrivalOf(m), charge) {
+	if !w.provider.knowsKey(w.arrivalOf(m), charge, m.ScopedIdempotencyKey(charge)) {
 		return worker.NotDone(), nil
 	}
 
@@ -34,10 +34,10 @@ type stepReconciling struct{ generated }
 
 func (h stepReconciling) Reconcile(_ context.Context, m worker.Message) (worker.Reconciliation, error) {
 	w := h.replica.world
-	arrival := w.arrivalOf(m)
-	if !w.provider.wasCalled(arrival, m.Claim.PendingStep) {
+	arrival, step := w.arrivalOf(m), m.Claim.PendingStep
+	if !w.provider.knowsKey(arrival, step, m.ScopedIdempotencyKey(step)) {
 		return worker.NotDone(), nil
 	}
 
-	return worker.StepDone(m.Claim.PendingStep, arrival.Amount), nil
+	return worker.StepDone(step, arrival.Amount), nil
 }

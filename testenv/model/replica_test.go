@@ -137,6 +137,9 @@ func (r *replica) openStore(ctx context.Context) (*cosmosstore.Store, error) {
 		InboxRecords:   r.inboxRecords && r.layout != idKey,
 		RequestTimeout: requestTimeout,
 	}
+	if r.world.mixedRecords {
+		o.Types = []string{"entry"}
+	}
 	if r.world.recordsExpire {
 		o.InboxRecordTTL = recordTTL
 	}

@@ -55,6 +55,7 @@ type world struct {
 
 	clients       sync.WaitGroup
 	responses     sync.Map // of worker.Response, by the number of the request
+	abandoned     sync.Map // of the last attempts of clients that gave up, by their numbers
 	keyTurns      sync.Map // of chan struct{}, by key
 	storeOutages  atomic.Int32
 	afterQuietDay []cosmosdb.Document

@@ -26,12 +26,15 @@ func (e *DependencyError) Unwrap() error { return e.Err }
 // not dead-letter the message, however long the outage lasts. One waiting message at a time probes
 // the dependency, and the others are retried when it succeeds. Other messages keep flowing.
 //
-// Service Bus still applies its own limits. The message can expire, and a restart of the worker
-// that has it locked spends one of its deliveries. After the last, the tenth by default, Service
-// Bus dead-letters it as MaxDeliveryCountExceeded. [EventDeliveriesLow] warns of that from half
-// the deliveries on. To outlast more restarts, raise the entity's limit together with
-// [Config.MaxDeliveryCount], or set [RetryConfig.Defer], with which most waiting messages are not
-// locked. In a session a restart spends nothing.
+// A message that outlives its time to live keeps waiting under its lock. A worker that stops then
+// dead-letters it, because Service Bus would not deliver it again.
+//
+// Service Bus still applies its own limits. The message expires if its lock is lost that late. A
+// restart of the worker that has it locked spends one of its deliveries. After the last, the tenth
+// by default, Service Bus dead-letters it as MaxDeliveryCountExceeded. [EventDeliveriesLow] warns
+// of that from half the deliveries on. To outlast more restarts, raise the entity's limit together
+// with [Config.MaxDeliveryCount], or set [RetryConfig.Defer], with which most waiting messages are
+// not locked. In a session a restart spends nothing.
 //
 // A claim that the failure leaves in doubt is dead-lettered too: see [ClaimConfig].
 //

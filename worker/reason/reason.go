@@ -58,7 +58,7 @@ const (
 	UnknownType         = "UnknownType"         // the type has no handler or is unreadable
 )
 
-// Codes set by Service Bus.
+// Codes set by Service Bus. A worker also sets TTLExpired, instead of letting a message expire.
 const (
 	MaxDeliveryCountExceeded = "MaxDeliveryCountExceeded"
 	TTLExpired               = "TTLExpiredException"

@@ -22,27 +22,31 @@ type delivery struct {
 	sequence int64 // 0 if the broker did not set one
 	received time.Time
 	lockedAt time.Time // when the message or its session was locked
+	expires  time.Time // see [policy.Facts.Expires]; a peek does not show the entity's time to live
 
 	lock    lock
 	crashes *crashCounter // nil unless crashes are counted
 	ticket  *flow.Ticket
 	job     Job
 
-	note     waitlist.Note
-	began    time.Time // when the latest handler run began
-	probe    bool      // the message is probing a downstream outage
-	dropped  bool      // see [delivery.dropBody]
-	ran      func()    // ends [breaker.Breaker.Running]; nil outside the handler step
-	rejected bool      // see [policy.Facts.Rejected]
-	recheck  bool      // see [Job.Recheck]
-	delayed  bool      // the delay before the next delivery has passed
-	warned   bool      // see [delivery.warnOfRestarts]
+	note      waitlist.Note
+	heldSince time.Time // see [policy.Facts.HeldSince]
+	began     time.Time // when the latest handler run began
+	probe     bool      // the message is probing a downstream outage
+	dropped   bool      // see [delivery.dropBody]
+	ran       func()    // ends [breaker.Breaker.Running]; nil outside the handler step
+	rejected  bool      // see [policy.Facts.Rejected]
+	recheck   bool      // see [Job.Recheck]
+	delayed   bool      // the delay before the next delivery has passed
+	warned    bool      // see [delivery.warnOfRestarts]
 }
 
 // newDelivery puts a message in flight. credit releases the credit against which it was received.
 func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, credit func()) *delivery {
 	d := &delivery{c: c, message: m, original: m, sequence: SequenceOf(m), received: time.Now(), lock: l}
 	d.lockedAt = d.received
+	d.heldSince = d.received
+	d.expires = expiresAt(m)
 	d.note, _ = waitlist.ParseNote(d.sequence, m.ApplicationProperties[PropertyRetry])
 	d.note.Sequence = d.sequence
 	d.ticket = c.flow.Admit(d.sequence, len(m.Body), credit)
@@ -119,6 +123,9 @@ func (d *delivery) attempt(ctx context.Context) policy.Action {
 			due = backoff.SleepUnless(ctx, d.c.stop, plan.Wait)
 		case policy.Retry, policy.Delay:
 			due = d.wait(ctx, plan.Action)
+		case policy.Expire:
+			d.job.Interrupt(d.expired())
+			return policy.DeadLetter
 		default:
 			return plan.Action
 		}
@@ -180,7 +187,8 @@ func (d *delivery) plan(passes int) policy.Plan {
 		Unanswered: s.Unanswered,
 		Hung:       s.Hung != nil,
 		Deliveries: m.DeliveryCount,
-		Received:   d.received,
+		HeldSince:  d.heldSince,
+		Expires:    d.expires,
 		Note:       d.note,
 		Deferrable: c.deferrals.enabled() && d.sequence != 0,
 		Recalled:   d.recalled(),
@@ -192,11 +200,6 @@ func (d *delivery) plan(passes int) policy.Plan {
 		Crowded:    c.flow.Crowded(),
 		Now:        time.Now(),
 		Jitter:     rand.Float64(),
-	}
-
-	// Without a time to live, the SDK sets ExpiresAt to the enqueue time.
-	if m.ExpiresAt != nil && m.TimeToLive != nil && *m.TimeToLive > 0 {
-		f.Expires = *m.ExpiresAt
 	}
 
 	plan := c.config.Policy.Next(f)

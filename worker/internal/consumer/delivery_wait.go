@@ -35,8 +35,14 @@ func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
 		d.dropBody()
 	}
 
+	due := d.c.waiting.Wait(ctx, d.c.stop, d.waiter())
+	if d.note.Blame == waitlist.Outage && !d.rejected {
+		// Otherwise the briefest wait for the store after a long outage would end the delivery.
+		d.heldSince = time.Now()
+	}
+
 	switch {
-	case !d.c.waiting.Wait(ctx, d.c.stop, d.waiter()):
+	case !due:
 		return false
 	case action == policy.Delay:
 		d.delayed = true
@@ -61,11 +67,12 @@ func (d *delivery) warnOfRestarts() {
 }
 
 // shouldDropBody reports whether the body is too large to keep for the coming wait. Fetching it
-// again may take a redelivery, so that needs deliveries to spare.
+// again may take a redelivery, so that needs deliveries and time to spare.
 func (d *delivery) shouldDropBody() bool {
 	c, s := d.c, d.job.Status()
 	long := time.Until(d.note.Due) > c.config.Policy.Backoff.Max || c.flow.Crowded()
-	reloadable := c.sessions == nil && !c.deferrals.partitioned.Load() && d.spare()
+	reloadable := c.sessions == nil && !c.deferrals.partitioned.Load() && d.spare() &&
+		policy.Life(d.expires, d.note.Due) > 0
 	return long && reloadable && len(d.message.Body) > smallBody && !s.Claimed && s.Hung == nil
 }
 
@@ -80,8 +87,6 @@ func (d *delivery) dropBody() {
 	d.message = &azservicebus.ReceivedMessage{
 		MessageID:     m.MessageID,
 		DeliveryCount: m.DeliveryCount,
-		ExpiresAt:     m.ExpiresAt,
-		TimeToLive:    m.TimeToLive,
 		State:         m.State,
 	}
 }
@@ -98,7 +103,7 @@ func (d *delivery) reloadBody(ctx context.Context) error {
 	if m == nil {
 		return &Denial{
 			Cause:  policy.CauseStopped,
-			Detail: "The message could not be peeked after its wait, so it is redelivered.",
+			Detail: "The message could not be peeked after its wait.",
 			Err:    err,
 		}
 	}

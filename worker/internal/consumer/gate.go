@@ -133,7 +133,7 @@ func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 	wait := ctx
 	if d.spare() && !d.job.Status().Claimed {
 		var cancel context.CancelFunc
-		wait, cancel = context.WithDeadline(ctx, d.received.Add(c.config.Policy.HoldLimit(d.message.DeliveryCount)))
+		wait, cancel = context.WithDeadline(ctx, d.heldSince.Add(c.config.Policy.HoldLimit(d.message.DeliveryCount)))
 		defer cancel()
 	}
 

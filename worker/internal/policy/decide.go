@@ -15,7 +15,7 @@ type situation struct {
 	delayed bool
 	// pinned is true if a claim is held, whose uncommitted result would be lost with this delivery.
 	pinned bool
-	// spreadLeft is true if this delivery has lasted less than Retry.Spread or Retry.HoldFor.
+	// spreadLeft is true if the message has been held for less than Retry.Spread or Retry.HoldFor.
 	spreadLeft bool
 	// early is true if the message has reached its last delivery before Retry.Spread has passed.
 	early bool
@@ -30,12 +30,14 @@ func (s situation) last() bool {
 	return s.deliveries > 0 && int64(s.deliveries) >= int64(s.maxDeliveries)
 }
 
+func (s situation) lost() bool { return s.lockLost || s.cause == CauseLockLost }
+
 func (s situation) spare() bool { return Config{MaxDeliveries: s.maxDeliveries}.Spare(s.deliveries) }
 
 // decide returns the action for a situation, before deferral is considered. An unknown cause leaves
 // the message unsettled.
 func decide(s situation) Action {
-	if s.lockLost || s.cause == CauseLockLost {
+	if s.lost() {
 		return Leave
 	}
 

@@ -15,10 +15,6 @@ const (
 	// Many messages may contend for a document, and only one wins each round.
 	movedBase = 20 * time.Millisecond
 	movedMax  = 2 * time.Second
-
-	// expiryMargin is how long before its expiry a deferred message must be due, to allow for a
-	// scan by another replica.
-	expiryMargin = 5 * time.Minute
 )
 
 // An Action is the next step for a message.
@@ -41,10 +37,12 @@ const (
 	Delay
 	// Defer leaves the wait to the broker.
 	Defer
+	// Expire dead-letters a message that the broker would discard instead of redelivering it.
+	Expire
 )
 
 func (a Action) String() string {
-	return [...]string{"leave", "complete", "dead-letter", "retry", "hold", "abandon", "delay", "defer"}[a]
+	return [...]string{"leave", "complete", "dead-letter", "retry", "hold", "abandon", "delay", "defer", "expire"}[a]
 }
 
 // A Plan is an action, and the time until the message is due again.
@@ -73,9 +71,9 @@ type Facts struct {
 
 	// Deliveries is the delivery count, including this delivery, or 0 if unknown.
 	Deliveries uint32
-	// Received is when this delivery began.
-	Received time.Time
-	// Expires is when the broker drops the message, or zero.
+	// HeldSince is when this delivery began, or last waited for a downstream outage.
+	HeldSince time.Time
+	// Expires is when the message's time to live ends, or zero.
 	Expires time.Time
 	// Note is the message's retry state, with this pass recorded.
 	Note waitlist.Note
@@ -105,6 +103,19 @@ type Facts struct {
 // Next returns the plan for a message. The caller carries it out as it is.
 func (c Config) Next(f Facts) Plan {
 	s, wait := c.assess(f)
+	p := c.plan(f, s, wait)
+
+	if !s.lost() && risksExpiry(f, p) {
+		return keep(f, wait)
+	}
+	if p.Action == Abandon || p.Action == Leave {
+		p.Wait = min(p.Wait, max(f.life(), 0)) // a recalled message stays deferred until it is due
+	}
+	return p
+}
+
+// plan returns the plan for a message, provided that it can be received again.
+func (c Config) plan(f Facts, s situation, wait time.Duration) Plan {
 	p := Plan{Action: decide(s), Wait: wait}
 
 	switch {
@@ -126,7 +137,7 @@ func (c Config) Next(f Facts) Plan {
 
 	// The next process would receive the message at once, so a restart loop would use up its
 	// deliveries. While it stays locked, that process takes another.
-	if p.Action == Abandon && f.Stopping && c.endangered(f, s.cause) {
+	if p.Action == Abandon && f.Stopping && c.endangered(f, s.cause) && f.life() >= longestLock {
 		p.Action = Leave
 	}
 	return p
@@ -141,7 +152,7 @@ func (c Config) endangered(f Facts, cause Cause) bool {
 
 // assess returns the situation of a message, and the wait before a retry within this delivery.
 func (c Config) assess(f Facts) (situation, time.Duration) {
-	held := f.Now.Sub(f.Received)
+	held := f.Now.Sub(f.HeldSince)
 	left := c.HoldLimit(f.Deliveries) - held
 	s := situation{
 		cause:         f.Cause,
@@ -180,7 +191,9 @@ func (c Config) assess(f Facts) (situation, time.Duration) {
 		}
 	}
 
-	s.holdLeft = wait < left
+	// Nothing is received during a store outage, which may last for hours.
+	storeOutage := f.Cause == CauseUnavailable || f.Cause == CauseMisconfigured
+	s.holdLeft = wait < left || storeOutage && f.life() < MaxHold
 	return s, wait
 }
 
@@ -214,10 +227,7 @@ func (c Config) deferral(f Facts, s situation, p Plan) time.Duration {
 	}
 
 	share := c.delayAfter(f.Deliveries)
-	life := MaxHold
-	if !f.Expires.IsZero() { // a deferred message must be due before it expires
-		life = min(life, f.Expires.Sub(f.Now)-expiryMargin)
-	}
+	life := f.life()
 
 	wait := p.Wait
 	switch a := p.Action; {

@@ -77,8 +77,34 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 			name: "a message is not deferred beyond its expiry",
 			facts: Facts{
 				Cause: CauseHandlerError, Deliveries: 3, Passes: 4, Deferrable: true, Expires: now.Add(expiryMargin),
+				Note: failingFor(time.Minute),
 			},
-			want: Plan{Delay, 8 * time.Second},
+			want: Plan{Retry, time.Minute},
+		},
+		{
+			name:  "it is dead-lettered if it fails after that",
+			facts: Facts{Cause: CauseHandlerError, Deliveries: 3, Passes: 4, Expires: now},
+			want:  Plan{Expire, 0},
+		},
+		{
+			name:  "or cannot run again in this delivery",
+			facts: Facts{Cause: CauseHandlerTimeout, Deliveries: 1, Hung: true, Expires: now.Add(time.Minute)},
+			want:  Plan{Expire, 0},
+		},
+		{
+			name:  "an expired message waits for another worker's claim",
+			facts: Facts{Cause: CauseInProgress, Deliveries: 1, Passes: 1, RetryAfter: time.Minute, Expires: now},
+			want:  Plan{Retry, time.Minute},
+		},
+		{
+			name:  "and for a renewal",
+			facts: Facts{Cause: CauseLockTooShort, Deliveries: 1, Passes: 1, Jitter: 0.5, Expires: now},
+			want:  Plan{Retry, time.Second/2 + 1},
+		},
+		{
+			name:  "shutdown does not leave a message under a lock that may outlast it",
+			facts: Facts{Cause: CauseUnavailable, Deliveries: 5, Stopping: true, Expires: now.Add(6 * time.Minute)},
+			want:  Plan{Abandon, 0},
 		},
 		{
 			name: "a crowded worker does not prolong a last delivery",
@@ -199,7 +225,7 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 			c := testConfig()
 			c.Sessions = tt.sessions
 			tt.facts.Now = now
-			tt.facts.Received = now
+			tt.facts.HeldSince = now
 
 			require.Equal(t, tt.want, c.Next(tt.facts))
 		})
@@ -222,13 +248,15 @@ func TestNext_Invariants(t *testing.T) {
 		}
 	}
 
-	require.Len(t, chosen, int(Defer)+1, "the facts reach every action")
+	require.Len(t, chosen, int(Expire)+1, "the facts reach every action")
 }
 
 // brokenRule returns the rule that a plan breaks, or "".
 func brokenRule(c Config, f Facts, p Plan) string {
 	waits := p.Action == Retry || p.Action == Hold || p.Action == Delay
 	outage := f.Cause.MayBeDownstream() && f.Note.Blame == waitlist.Outage
+	returned := p.Action == Abandon || p.Action == Delay || p.Action == Defer ||
+		p.Action == Leave && !f.LockLost && f.Cause != CauseLockLost
 
 	switch {
 	case p != c.Next(f):
@@ -243,14 +271,18 @@ func brokenRule(c Config, f Facts, p Plan) string {
 		return "waits during shutdown"
 	case outage && p.Action == DeadLetter:
 		return "dead-lettered during a downstream outage"
+	case p.Action == Expire && (f.Expires.IsZero() || f.Expires.After(f.Now.Add(expiryMargin))):
+		return "expired with time to spare"
+	case p.Action == Expire && !f.Stopping && (outage || f.Cause == CauseUnavailable || f.Cause == CauseInProgress):
+		return "expired although it could wait"
+	case returned && !f.Expires.IsZero() && f.Now.Add(p.Wait+expiryMargin).After(f.Expires):
+		return "returned too late to be received again"
 	case p.Action != Defer:
 		return ""
 	case !f.Deferrable || !c.Spare(f.Deliveries):
 		return "deferred although it may not come back"
 	case p.Wait < c.delayAfter(f.Deliveries):
 		return "a deferral spends a delivery on less than its share"
-	case !f.Expires.IsZero() && f.Now.Add(p.Wait).After(f.Expires):
-		return "deferred beyond its expiry"
 	}
 	return ""
 }
@@ -266,7 +298,7 @@ func randomFacts(random *rand.Rand) Facts {
 		Claimed:    oneIn(4),
 		Hung:       oneIn(8),
 		Deliveries: random.Uint32N(12),
-		Received:   now.Add(-span()),
+		HeldSince:  now.Add(-span()),
 		Note:       waitlist.Note{Due: now.Add(span()/2 - span()), FirstFailure: now.Add(-span())},
 		Deferrable: oneIn(2),
 		Recalled:   oneIn(4),
@@ -284,7 +316,7 @@ func randomFacts(random *rand.Rand) Facts {
 		f.RetryAfter = span()
 	}
 	if oneIn(2) {
-		f.Expires = now.Add(span())
+		f.Expires = now.Add(span() - span()/4)
 	}
 	if oneIn(3) {
 		f.Note.Blame = waitlist.Outage

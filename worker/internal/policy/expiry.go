@@ -1,0 +1,56 @@
+package policy
+
+import "time"
+
+// A message outlives its time to live only while it is locked. Once it is returned, the broker
+// discards it, unless the entity is set to dead-letter it, which the worker cannot see.
+
+const (
+	// expiryMargin is how long before its expiry a returned message must be due, to allow for a
+	// restart, a scan by another replica and clock skew.
+	expiryMargin = 5 * time.Minute
+	// longestLock is the longest lock duration that Service Bus allows.
+	longestLock = 5 * time.Minute
+)
+
+// Life returns how long from now a message may be due and still be received again, up to MaxHold.
+// It is negative if it is too late already. expires is as in [Facts].
+func Life(expires, now time.Time) time.Duration {
+	if expires.IsZero() {
+		return MaxHold
+	}
+	return min(expires.Add(-expiryMargin).Sub(now), MaxHold)
+}
+
+func (f Facts) life() time.Duration { return Life(f.Expires, f.Now) }
+
+// risksExpiry reports whether p returns a message too late for another delivery. A deferral never
+// does.
+func risksExpiry(f Facts, p Plan) bool {
+	switch p.Action {
+	case Abandon, Leave:
+		return f.life() <= 0
+	case Delay:
+		return f.life() <= p.Wait
+	default:
+		return false
+	}
+}
+
+// keep returns the plan for a message that must not be returned. wait is the wait before a retry.
+func keep(f Facts, wait time.Duration) Plan {
+	left := f.Expires.Sub(f.Now)
+	switch {
+	case f.Stopping:
+		return Plan{Action: Expire}
+	case f.Cause == CauseInProgress, f.Cause == CauseLockTooShort:
+		return Plan{Action: Retry, Wait: wait} // the message itself has not failed
+	case left <= 0, f.Hung:
+		return Plan{Action: Expire}
+	case f.Cause == CauseRetryLater && f.RetryAfter > 0:
+		wait = f.RetryAfter
+	case f.Cause != CauseStateMoved && !f.Note.FirstFailure.IsZero():
+		wait = max(f.Now.Sub(f.Note.FirstFailure), minDelay) // doubles the time so far
+	}
+	return Plan{Action: Retry, Wait: min(wait, left, MaxHold)}
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/capacity"
 	"github.com/orderworker/orderworker/internal/fixture/simulation"
+	"github.com/orderworker/orderworker/testenv/bench/internal/handlers"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -60,7 +61,7 @@ func (e *env) startLoad(l capacity.Load) (stop func()) {
 			effects = effects.Send(worker.Outgoing{
 				Name:        fmt.Sprint("out-", i),
 				To:          destination,
-				ContentType: contentType,
+				ContentType: handlers.ContentType,
 				Body:        content(l.Size),
 			})
 		}
@@ -155,11 +156,11 @@ func TestCapacity_PredictsRate(t *testing.T) {
 
 				stop := e.startLoad(l)
 				defer stop()
-				measured := e.steadyState(messages, func() int { return messages - e.backlog() })
+				measured := e.steadyRate(messages, func() int { return messages - e.backlog() })
 				e.awaitEmpty()
 
 				predicted, _ := l.ReplicaRate()
-				ratio := predicted / measured.rate
+				ratio := predicted / measured
 				t.Logf("predicted/measured %.3f", ratio)
 				require.Greater(t, ratio, 0.75)
 				require.Less(t, ratio, 1.1)

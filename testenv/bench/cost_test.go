@@ -107,8 +107,8 @@ func TestCost_NoHigherThanLoop(t *testing.T) {
 	} {
 		t.Run(tt.workload, func(t *testing.T) {
 			w := workloadNamed(t, tt.workload)
-			ops, charge := singleMessageCost(t, w, w.worker)
-			loopOps, loopCharge := singleMessageCost(t, w, w.baselines[0])
+			ops, charge := singleMessageCost(t, w, workerSide)
+			loopOps, loopCharge := singleMessageCost(t, w, loopSide)
 
 			t.Logf("worker: %d round trips, %.1f RU; loop: %d, %.1f RU", len(ops), charge, len(loopOps), loopCharge)
 			require.Equal(t, tt.ops, ops)
@@ -118,7 +118,7 @@ func TestCost_NoHigherThanLoop(t *testing.T) {
 	}
 }
 
-func singleMessageCost(t *testing.T, w workload, c consumer) (ops []string, charge float64) {
+func singleMessageCost(t *testing.T, w workload, s side) (ops []string, charge float64) {
 	t.Helper()
 
 	w.messages = 1
@@ -126,7 +126,7 @@ func singleMessageCost(t *testing.T, w workload, c consumer) (ops []string, char
 		r := &trial{env: e, workload: w}
 		r.fill()
 
-		stop := c.start(r)
+		stop := r.start(s)
 		e.awaitEmpty()
 		stop()
 

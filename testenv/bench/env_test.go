@@ -2,9 +2,10 @@ package bench_test
 
 import (
 	"context"
-	"io"
+	"encoding/json"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/testenv"
+	"github.com/orderworker/orderworker/testenv/bench/internal/handlers"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/internal/amqp"
@@ -24,7 +26,7 @@ import (
 
 const (
 	source      = "orders"
-	destination = "stock"
+	destination = handlers.Destination
 
 	queues = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[{"Name":"orders"},{"Name":"stock"}]}]}}`
 )
@@ -32,9 +34,13 @@ const (
 // A network describes how clients reach the emulators.
 type network struct {
 	latency
-	// sockets selects loopback TCP. Simulated time needs in-memory connections instead.
-	sockets bool
+	// programs is the directory of the consumers, which then run as processes and connect over
+	// loopback TCP. Without it they run in this process and connect in memory, as simulated time
+	// requires.
+	programs string
 }
+
+func (n network) sockets() bool { return n.programs != "" }
 
 // An env is a pair of emulators. The caller must close it.
 type env struct {
@@ -42,15 +48,19 @@ type env struct {
 	t       *testing.T
 	network network
 	addr    testenv.Addresses
+	// crashed is set when a consumer's process fails.
+	crashed atomic.Bool
 }
 
 func newEnv(t *testing.T, n network, sessions bool) *env {
 	t.Helper()
 
 	faults := fault.Script()
-	if n.latency != noLatency {
-		faults.Add(fault.On(history.Send).Always().Before(fault.Wait(n.broker)))
+	if n.store > 0 {
 		faults.Add(fault.On("cosmosdb.*").Always().Before(fault.Wait(n.store)))
+	}
+	if n.broker > 0 && !n.sockets() {
+		faults.Add(fault.On(history.Send).Always().Before(fault.Wait(n.broker)))
 	}
 
 	emulators, err := testenv.New(testenv.Options{
@@ -64,11 +74,22 @@ func newEnv(t *testing.T, n network, sessions bool) *env {
 	require.NoError(t, err)
 
 	e := &env{Env: emulators, t: t, network: n}
-	if n.sockets {
-		e.addr, err = e.Serve(t.Context(), testenv.Addresses{})
-		require.NoError(t, err)
+	if n.sockets() {
+		e.serve()
 	}
 	return e
+}
+
+// serve listens on loopback until the emulators are closed.
+func (e *env) serve() {
+	addr, err := e.Serve(e.t.Context(), testenv.Addresses{})
+	require.NoError(e.t, err)
+
+	l, err := new(net.ListenConfig).Listen(e.t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(e.t, err)
+	go func() { _ = e.Broker.Serve(e.t.Context(), delayedListener{l, e.network.broker}) }() // a failure times the trial out
+
+	e.addr = testenv.Addresses{AMQP: l.Addr().String(), Cosmos: addr.Cosmos}
 }
 
 // simulate runs f in simulated time.
@@ -91,6 +112,14 @@ func simulateEnv(t *testing.T, l latency, f func(*testing.T, *env)) {
 }
 
 func (e *env) close() { require.NoError(e.t, e.Close()) }
+
+func encode(v any) []byte {
+	data, err := json.Marshal(v)
+	if err != nil {
+		panic(err)
+	}
+	return data
+}
 
 func newMessage(id, body string) amqp.Message {
 	return amqp.Message{
@@ -123,8 +152,8 @@ func (e *env) await(done func() bool) {
 
 	deadline := time.Now().Add(2 * time.Minute)
 	for !done() {
-		if time.Now().After(deadline) {
-			e.t.Fatalf("timed out; source queue: %+v", e.counts(source))
+		if e.crashed.Load() || time.Now().After(deadline) {
+			e.t.Fatalf("the consumer did not finish; source queue: %+v", e.counts(source))
 		}
 		time.Sleep(time.Millisecond)
 	}
@@ -148,12 +177,8 @@ func (e *env) newDelayedClient(delay time.Duration) (*azservicebus.Client, error
 	})
 }
 
-func (e *env) dial(ctx context.Context, delay time.Duration) (conn net.Conn, err error) {
-	if e.network.sockets {
-		conn, err = new(net.Dialer).DialContext(ctx, "tcp", e.addr.AMQP)
-	} else {
-		conn, err = e.Dial(ctx)
-	}
+func (e *env) dial(ctx context.Context, delay time.Duration) (net.Conn, error) {
+	conn, err := e.Dial(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -161,17 +186,13 @@ func (e *env) dial(ctx context.Context, delay time.Duration) (conn net.Conn, err
 }
 
 func (e *env) storeOptions() cosmosstore.Options {
-	o := cosmosstore.Options{
-		Endpoint:  "http://" + e.addr.Cosmos,
+	return cosmosstore.Options{
+		Endpoint:  "http://localhost:8081/",
+		Transport: e.Account.Transport(),
 		Key:       cosmosstore.Key(e.Account.Key()),
 		Database:  e.Database,
 		Container: e.Container,
 	}
-	if !e.network.sockets {
-		o.Endpoint = "http://localhost:8081/"
-		o.Transport = e.Account.Transport()
-	}
-	return o
 }
 
 func (e *env) newCosmosClient() *azcosmos.Client {
@@ -198,6 +219,7 @@ func (e *env) startWorker(c worker.Config, inboxRecords bool, h worker.HandlerFu
 	return startWorker(e.t, c, worker.NewBroker(e.newClient, source), options, h)
 }
 
+// startWorker starts a worker. Stopping it also closes its store.
 func startWorker(
 	t *testing.T, c worker.Config, b worker.Broker, o cosmosstore.Options, h worker.HandlerFunc,
 ) (stop func()) {
@@ -205,17 +227,6 @@ func startWorker(
 
 	store, err := cosmosstore.Open(t.Context(), o)
 	require.NoError(t, err)
-	return runWorker(t, c, b, store, h)
-}
-
-type closableStore interface {
-	worker.Store
-	io.Closer
-}
-
-// runWorker starts a worker. Stopping it also closes the store.
-func runWorker(t *testing.T, c worker.Config, b worker.Broker, store closableStore, h worker.HandlerFunc) (stop func()) {
-	t.Helper()
 
 	w, err := worker.New(c, b, store, h)
 	require.NoError(t, err)

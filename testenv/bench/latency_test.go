@@ -31,6 +31,20 @@ type packet struct {
 	due  time.Time
 }
 
+// A delayedListener delays what a server writes, which adds the delay to every round trip.
+type delayedListener struct {
+	net.Listener
+	delay time.Duration
+}
+
+func (l delayedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return withDelay(conn, l.delay), nil
+}
+
 func withDelay(conn net.Conn, delay time.Duration) net.Conn {
 	if delay == 0 {
 		return conn

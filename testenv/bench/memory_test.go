@@ -17,6 +17,7 @@ import (
 
 	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/testenv"
+	"github.com/orderworker/orderworker/testenv/bench/internal/handlers"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
@@ -165,5 +166,5 @@ func (at endpoints) startWorker(t *testing.T) (stop func()) {
 		Database:  "orders",
 		Container: "orders",
 	}
-	return startWorker(t, worker.Config{Concurrency: 64}, broker, store, create)
+	return startWorker(t, worker.Config{Concurrency: 64}, broker, store, handlers.Named("create", 0).Handle)
 }

@@ -22,7 +22,7 @@ func TestOutbox_ThreeSequentialRoundTrips(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulateEnv(t, noLatency, func(t *testing.T, e *env) {
 				w := workloadNamed(t, name)
-				stop := w.worker.start(&trial{env: e, workload: w})
+				stop := (&trial{env: e, workload: w}).start(workerSide)
 				defer stop()
 
 				var from int

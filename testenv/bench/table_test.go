@@ -19,10 +19,8 @@ var (
 	printTable = flag.Bool("table", false, "measure wall-clock throughput and print it as Markdown")
 	long       = flag.Bool("long", false, "with -table: all workloads, more repeats, and memory")
 	selection  = flag.String("workloads", "", "with -table: a `regexp` that selects rows, such as create/latency")
+	profiles   = flag.String("profiles", "", "with -table: an existing `directory` for a profile of each consumer process")
 )
-
-// gcPercent is the GOGC value that the orderworker program sets.
-const gcPercent = 400
 
 // A mode is one half of the table.
 type mode struct {
@@ -32,13 +30,11 @@ type mode struct {
 	pairs int
 	// messages, if set, replaces the backlog size of each workload.
 	messages int
-	// postgres adds the PostgreSQL workloads, which are about round trips.
-	postgres bool
 }
 
 var modes = []mode{
-	{name: "latency", latency: regional, pairs: 1, postgres: true},
-	{name: "cpu", latency: noLatency, pairs: 5, messages: 1600},
+	{name: "latency", latency: regional, pairs: 1},
+	{name: "cpu", latency: noLatency, pairs: 3, messages: 4800},
 }
 
 // selected reports whether the flags ask for the named measurement.
@@ -58,7 +54,8 @@ func TestTable(t *testing.T) {
 	if !*printTable {
 		t.Skip("run make bench")
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
+	programs := buildPrograms(t)
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // leaves more of the cores to the consumers
 
 	fmt.Printf(
 		"%s, %s/%s, %d cores%s.\n",
@@ -71,10 +68,10 @@ func TestTable(t *testing.T) {
 
 	rows := 0
 	for _, m := range modes {
-		rates := pilotRates{}
-		for _, w := range slices.Concat(workloads(), postgresWorkloads()) {
+		for _, w := range workloads() {
 			name := w.name + "/" + m.name
-			if w.postgres && !m.postgres || !selected(t, name, w.extra) {
+			cpuBound := m.latency == noLatency
+			if cpuBound && (w.postgres || w.relay) || !selected(t, name, w.extra || cpuBound && !w.cpu) {
 				continue
 			}
 
@@ -82,7 +79,7 @@ func TestTable(t *testing.T) {
 				printHeader()
 			}
 			rows++
-			t.Run(name, func(t *testing.T) { compare(t, m, w, rates.fastest(t, m, w)).print(name, w.postgres) })
+			t.Run(name, func(t *testing.T) { compare(t, programs, m, w).print(name, w.limit(m.latency)) })
 		}
 	}
 
@@ -103,62 +100,42 @@ func cpuModel() string {
 	return ""
 }
 
-func (c consumer) String() string { return fmt.Sprintf("%s (%d)", c.name, c.concurrency) }
-
-// pilotRates caches the rates of alternative baselines, which several workloads share.
-type pilotRates map[string]float64
-
-// fastest picks the baseline for w by a short trial of each alternative.
-func (rates pilotRates) fastest(t *testing.T, m mode, w workload) consumer {
-	if len(w.baselines) == 1 {
-		return w.baselines[0]
-	}
-
-	for _, c := range w.baselines {
-		w.messages = 200
-		if m.latency != noLatency {
-			w.messages = 20 + 3*c.concurrency // a serial loop would need 12 s for 200
-		}
-		if rates[c.String()] == 0 {
-			rates[c.String()] = measure(t, network{m.latency, true}, w, c).rate
-		}
-	}
-	return slices.MaxFunc(
-		w.baselines,
-		func(a, b consumer) int { return cmp.Compare(rates[a.String()], rates[b.String()]) },
-	)
-}
-
 // A pair is two consecutive trials.
-type pair struct {
-	worker, baseline result
-	baselineName     string
-}
+type pair struct{ worker, baseline result }
 
 func (p pair) ratio() float64 { return p.worker.rate / p.baseline.rate }
 
+// measureBaseline measures the loop, or the worker on the easier workload that w is compared with.
+func measureBaseline(t *testing.T, n network, w workload) result {
+	switch {
+	case w.relay:
+		w.relay = false
+	case w.inbox > 0:
+		w.inbox = 1000
+	default:
+		return measure(t, n, w, loopSide)
+	}
+	return measure(t, n, w, workerSide)
+}
+
 // compare returns the pair with the median ratio. The order within pairs alternates, so a drift in
 // the machine's speed favours neither side.
-func compare(t *testing.T, m mode, w workload, baseline consumer) pair {
+func compare(t *testing.T, programs string, m mode, w workload) pair {
 	w.messages = cmp.Or(m.messages, w.messages)
-	if w.worker.prepare != nil {
-		m.pairs = 1 // preparation takes far longer than the trial
-	}
 	if *long {
 		m.pairs *= 3
 	}
 
-	n := network{m.latency, true}
+	n := network{m.latency, programs}
 	pairs := make([]pair, m.pairs)
 	for i := range pairs {
 		p := &pairs[i]
-		p.baselineName = baseline.String()
 		if i%2 == 0 {
-			p.worker = measure(t, n, w, w.worker)
-			p.baseline = measure(t, n, w, baseline)
+			p.worker = measure(t, n, w, workerSide)
+			p.baseline = measureBaseline(t, n, w)
 		} else {
-			p.baseline = measure(t, n, w, baseline)
-			p.worker = measure(t, n, w, w.worker)
+			p.baseline = measureBaseline(t, n, w)
+			p.worker = measure(t, n, w, workerSide)
 		}
 	}
 
@@ -167,33 +144,40 @@ func compare(t *testing.T, m mode, w workload, baseline consumer) pair {
 }
 
 // rowFormat has fixed widths, so rows line up although each is printed as soon as it is measured.
-const rowFormat = "| %-23s | %8s | %-19s | %10s | %5s | %12s | %12s | %12s | %12s |\n"
+const rowFormat = "| %-23s | %5s | %11s | %5s | %11s | %5s | %8s | %5s | %11s | %11s |\n"
 
 func printHeader() {
 	fmt.Printf("\n"+rowFormat,
-		"Workload", "Worker/s", "Baseline", "Baseline/s", "Ratio", "Handler runs", "Round trips", "RU", "CPU µs")
+		"Workload", "Limit", "Messages/s", "Ratio", "CPU µs", "Ratio", "Peak MiB", "Ratio", "Round trips", "RU")
 
-	rule := fmt.Sprintf(rowFormat, "", ":", "", ":", ":", ":", ":", ":", ":")
+	rule := fmt.Sprintf(rowFormat, "", ":", ":", ":", ":", ":", ":", ":", ":", ":")
 	fmt.Print(strings.NewReplacer(": ", "-:", " ", "-").Replace(rule))
 }
 
-func (p pair) print(name string, postgres bool) {
-	w, b := p.worker, p.baseline
-
-	charge := "-" // PostgreSQL has none
-	if !postgres {
-		charge = fmt.Sprintf("%.1f / %.1f", w.charge, b.charge)
+func (p pair) print(name string, limit float64) {
+	// A figure of zero does not apply, or is not measured on this platform.
+	cell := func(format string, figures ...any) string {
+		if slices.Contains(figures, any(0.0)) {
+			return "-"
+		}
+		return fmt.Sprintf(format, figures...)
+	}
+	ratio := func(worker, baseline float64) string {
+		if baseline == 0 {
+			return "-"
+		}
+		return fmt.Sprintf("%.2f", worker/baseline)
 	}
 
+	w, b := p.worker, p.baseline
+	workerCPU, baselineCPU := w.cpu.Seconds()*1e6, b.cpu.Seconds()*1e6
 	fmt.Printf(rowFormat,
 		name,
-		fmt.Sprintf("%.0f", w.rate),
-		p.baselineName,
-		fmt.Sprintf("%.0f", b.rate),
-		fmt.Sprintf("%.2f", p.ratio()),
-		fmt.Sprintf("%.1f / %.1f", w.handlerRuns, b.handlerRuns),
-		fmt.Sprintf("%.2f / %.2f", w.requests, b.requests),
-		charge,
-		fmt.Sprintf("%d / %d", w.cpu.Microseconds(), b.cpu.Microseconds()),
+		cell("%.0f", limit),
+		cell("%.0f / %.0f", w.rate, b.rate), ratio(w.rate, b.rate),
+		cell("%.0f / %.0f", workerCPU, baselineCPU), ratio(workerCPU, baselineCPU),
+		cell("%.0f / %.0f", w.memory, b.memory), ratio(w.memory, b.memory),
+		cell("%.2f / %.2f", w.requests, b.requests),
+		cell("%.1f / %.1f", w.charge, b.charge),
 	)
 }

@@ -2,10 +2,9 @@ package bench_test
 
 import (
 	"cmp"
-	"context"
+	"encoding/json"
 	"fmt"
 	"runtime"
-	"runtime/pprof"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -14,47 +13,48 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/testenv/bench/internal/handlers"
 	"github.com/orderworker/orderworker/testenv/history"
+	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
 // A trial is one consumer draining one backlog on fresh emulators.
 type trial struct {
 	*env
 	workload    workload
-	database    *database // nil with Cosmos DB
-	handlerRuns atomic.Int64
+	database    *database    // nil with Cosmos DB
+	handlerRuns atomic.Int64 // of a simulated worker
 }
 
-// A result holds a trial's measurements. All but rate are per message.
+// A result holds a trial's measurements. All but rate and memory are per message.
 type result struct {
-	rate        float64       // messages per second
-	cpu         time.Duration // includes the emulators, but not a PostgreSQL server
+	usage
+	rate        float64 // messages per second
 	handlerRuns float64
 	requests    float64 // round trips to the store
 	charge      float64 // request units
 }
 
 // measure runs a trial and verifies its outcome.
-func measure(t *testing.T, n network, w workload, c consumer) result {
+func measure(t *testing.T, n network, w workload, s side) result {
 	t.Helper()
 
-	r := &trial{workload: w}
-	withLabel("emulators for "+c.name, func() { r.env = newEnv(t, n, w.sessionLength > 0) })
+	r := &trial{env: newEnv(t, n, w.sessionLength > 0), workload: w}
 	defer r.close()
 
 	if w.postgres {
 		r.database = newDatabase(t, n.latency)
 		defer r.database.close(t)
+		r.database.fillInbox(t, w)
 	}
 
 	r.fill()
-	if c.prepare != nil {
-		c.prepare(r)
-		r.handlerRuns.Store(0)
+	if w.relay {
+		r.commitUnsent()
 	}
 	setupEvents := len(r.History.Events())
 
-	res := r.drain(c)
+	res := r.drain(s)
 	r.verify()
 
 	for _, e := range r.History.Events()[setupEvents:] {
@@ -68,15 +68,11 @@ func measure(t *testing.T, n network, w workload, c consumer) result {
 		res.requests = float64(r.database.proxy.RoundTrips())
 	}
 
+	res.cpu /= time.Duration(w.messages)
 	res.requests /= float64(w.messages)
 	res.charge /= float64(w.messages)
 	res.handlerRuns = float64(r.handlerRuns.Load()) / float64(w.messages)
 	return res
-}
-
-// withLabel labels the goroutines that f starts, for go tool pprof -tagfocus.
-func withLabel(side string, f func()) {
-	pprof.Do(context.Background(), pprof.Labels("side", side), func(context.Context) { f() })
 }
 
 // isStoreRequest reports whether e is a Cosmos DB request for documents other than the manifest.
@@ -84,6 +80,9 @@ func isStoreRequest(e history.Event) bool {
 	metadata := e.Op == history.ReadAccount || e.Op == history.ReadContainer || history.IsManifest(e.Key)
 	return strings.HasPrefix(e.Op, "cosmosdb.") && !metadata
 }
+
+// entityPartition is the partition of a message that changes an entity.
+const entityPartition = "body:/pk"
 
 // entities returns the number of documents that exist before the first message.
 func (w workload) entities() int {
@@ -97,13 +96,13 @@ func (w workload) entities() int {
 }
 
 // entity returns the body of message i.
-func (w workload) entity(i int) entity {
+func (w workload) entity(i int) handlers.Entity {
 	if w.target == hotEntity {
 		i = 0
 	}
 
 	id := fmt.Sprint("e-", i)
-	e := entity{ID: id, PK: id, Version: 1, Count: 1}
+	e := handlers.Entity{ID: id, PK: id, Version: 1, Count: 1}
 	e.Note = strings.Repeat("x", cmp.Or(w.bodySize, 400)-len(encode(e)))
 	return e
 }
@@ -127,6 +126,23 @@ func (r *trial) fill() {
 	}
 }
 
+// commitUnsent has a worker commit the backlog during an outage of the destination, and waits until
+// its outboxes are due.
+func (r *trial) commitUnsent() {
+	intake := &trial{env: r.env, workload: r.workload}
+	intake.workload.relay = false
+	intake.workload.replicas = 1
+	intake.workload.concurrency = 64
+
+	require.NoError(r.t, r.Broker.SetStatus(destination, servicebus.Disabled))
+	stop := intake.start(workerSide)
+	r.awaitEmpty()
+	stop()
+
+	time.Sleep(sweepAfter)
+	require.NoError(r.t, r.Broker.SetStatus(destination, servicebus.Active))
+}
+
 // finished returns the number of messages that are settled and whose outgoing messages are sent.
 func (r *trial) finished() int {
 	n := r.workload.messages - r.backlog()
@@ -136,38 +152,36 @@ func (r *trial) finished() int {
 	return n
 }
 
-// drain runs c until all work is done.
-func (r *trial) drain(c consumer) result {
-	if r.network.sockets {
-		runtime.GC() // so this trial does not pay for the garbage of the previous one
+// drain runs one side until all work is done.
+func (r *trial) drain(s side) (res result) {
+	if r.network.sockets() {
+		runtime.GC() // so the emulators do not collect the previous trial's garbage during this one
 	}
 
-	var stop func()
-	withLabel(c.name, func() { stop = c.start(r) })
-	defer stop()
+	stop := r.start(s)
+	defer func() { res.usage = stop() }()
 
 	w := r.workload
-	res := r.steadyState(w.messages, r.finished)
+	res.rate = r.steadyRate(w.messages, r.finished)
 
 	// Outboxes are deleted after their messages are sent.
-	r.await(func() bool { return r.finished() == w.messages })
+	r.await(func() bool { return r.finished() >= w.messages })
 	r.await(func() bool { return len(r.Stored()) <= w.entities()+w.messages*w.documents })
 	return res
 }
 
-// steadyState measures rate and CPU time while finished rises from 10% to 90% of total. That
-// excludes connecting, the worker's slow start, and the tail in which slots are idle.
-func (e *env) steadyState(total int, finished func() int) result {
+// steadyRate measures the rate while finished rises from 10% to 90% of total. That excludes
+// connecting, the worker's slow start, and the tail in which writers are idle.
+func (e *env) steadyRate(total int, finished func() int) float64 {
 	e.await(func() bool { return finished() > total/10 })
 	first := finished()
 	start := time.Now()
-	startCPU := cpuTime()
 
 	e.await(func() bool { return finished() > total*9/10 })
 	n := finished() - first
 	require.Positive(e.t, n, "the backlog is too small to measure")
 
-	return result{rate: float64(n) / time.Since(start).Seconds(), cpu: (cpuTime() - startCPU) / time.Duration(n)}
+	return float64(n) / time.Since(start).Seconds()
 }
 
 // verify checks that every message took effect exactly once.
@@ -179,8 +193,8 @@ func (r *trial) verify() {
 
 	for _, d := range r.Account.Documents(r.Database, r.Container) {
 		if strings.HasPrefix(d.ID, "e-") {
-			stored, err := decode([]byte(d.Body))
-			require.NoError(r.t, err)
+			var stored handlers.Entity
+			require.NoError(r.t, json.Unmarshal([]byte(d.Body), &stored))
 			require.Equal(r.t, w.messages*w.increments/w.entities(), stored.Count, "count of %s", d.ID)
 		}
 	}

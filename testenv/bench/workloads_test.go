@@ -1,16 +1,12 @@
 package bench_test
 
 import (
-	"context"
+	"cmp"
+	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/orderworker/orderworker/testenv/servicebus"
-	"github.com/orderworker/orderworker/worker"
-	"github.com/orderworker/orderworker/worker/admission"
 )
 
 // defaultConcurrency is the default of [worker.Config.Concurrency].
@@ -25,22 +21,35 @@ const (
 	hotEntity        // one entity for all messages
 )
 
-// A workload is a backlog, the consumers to compare on it, and the result that they must produce.
+// A workload is a backlog, the work that each message causes, and the result that it must produce.
 type workload struct {
 	name string
 	// extra workloads run only in the long form or when selected by name.
 	extra bool
-	// postgres workloads store their messages in PostgreSQL instead of Cosmos DB.
-	postgres bool
+	// cpu adds the row without latency to the short form.
+	cpu bool
 
 	messages      int // backlog with latency
 	bodySize      int // in bytes; defaults to 400
 	sessionLength int // 0 without sessions
 	target        target
 
-	worker consumer
-	// baselines holds the alternatives, of which the table shows the fastest.
-	baselines []consumer
+	handler     string // a name in packages handlers and loop
+	concurrency int    // per replica; defaults to defaultConcurrency
+	replicas    int    // defaults to 1
+	groupCommit bool
+	logged      bool // one log line per message
+	// relay finds the backlog committed but unsent, and is compared with the worker's intake.
+	relay bool
+	// postgres stores the messages in PostgreSQL instead of Cosmos DB.
+	postgres bool
+	// inbox is the number of earlier inbox records in PostgreSQL. The baseline is then the worker
+	// with a thousand.
+	inbox int
+
+	// trips is the number of store round trips for which a message must occupy a writer, or 0 if
+	// they set no limit.
+	trips int
 
 	// The expected result, per message.
 	documents  int // new documents, including inbox records
@@ -48,128 +57,75 @@ type workload struct {
 	outgoing   int
 }
 
-// A consumer is a worker or a hand-written loop.
-type consumer struct {
-	name        string
-	concurrency int
-	// prepare, if set, runs before the measurement.
-	prepare func(*trial)
-	start   func(*trial) (stop func())
-}
-
 func workloads() []workload {
-	queue := worker.Config{Concurrency: defaultConcurrency}
-	claims := worker.Config{Concurrency: defaultConcurrency, Claim: worker.ClaimConfig{Lease: time.Minute}}
-	grouped := worker.Config{Concurrency: defaultConcurrency, GroupCommit: true}
-	sessions := worker.Config{Concurrency: defaultConcurrency, Sessions: true}
-	outbox := worker.Config{
-		Concurrency: defaultConcurrency,
-		Outbox:      worker.OutboxConfig{Destinations: []string{destination}},
+	all := []workload{
+		{name: "create", cpu: true, messages: 3200, handler: "create", trips: 1, documents: 1},
+		{name: "create-64", cpu: true, messages: 8000, handler: "create", concurrency: 64, trips: 1, documents: 1},
+		{name: "create-1kb", extra: true, messages: 3200, bodySize: 1000, handler: "create", trips: 1, documents: 1},
+		{name: "create-logged", extra: true, messages: 3200, handler: "create", logged: true, trips: 1, documents: 1},
+		{name: "ignore", extra: true, messages: 4800, handler: "ignore"},
+		{name: "claim", cpu: true, messages: 1600, handler: "claim", trips: 2, documents: 2},
+		{
+			name: "change-patch", messages: 3200, target: ownEntity, handler: "patch", trips: 1,
+			documents: 1, increments: 1,
+		},
+		{
+			name: "change-replace", cpu: true, messages: 1600, target: ownEntity, handler: "replace", trips: 2,
+			documents: 1, increments: 1,
+		},
+		{
+			name: "change-upsert", extra: true, messages: 3200, target: ownEntity, handler: "upsert", trips: 1,
+			increments: 1,
+		},
+		{name: "change-stale", extra: true, messages: 1600, target: ownEntity, handler: "stale", trips: 2, documents: 1},
+		{name: "outbox-1", cpu: true, messages: 3200, handler: "send", trips: 1, documents: 1, outgoing: 1},
+		{name: "outbox-3", messages: 3200, handler: "send", trips: 1, documents: 1, outgoing: 3},
+		{name: "session-long", messages: 3200, sessionLength: 100, handler: "create", trips: 1, documents: 1},
+		{name: "session-single", messages: 160, sessionLength: 1, handler: "create", trips: 1, documents: 1},
+		{
+			name: "session-replace", extra: true, messages: 1600, sessionLength: 100, target: ownEntity,
+			handler: "replace", trips: 2, documents: 1, increments: 1,
+		},
+		{
+			name: "session-outbox", extra: true, messages: 1600, sessionLength: 100, handler: "send", trips: 1,
+			documents: 1, outgoing: 1,
+		},
+		{name: "hot", messages: 200, target: hotEntity, handler: "hot", trips: 1, documents: 1, increments: 1},
+		{
+			name: "hot-group", messages: 400, target: hotEntity, handler: "hot", groupCommit: true,
+			documents: 1, increments: 1,
+		},
 	}
-	sessionOutbox := outbox
-	sessionOutbox.Sessions = true
 
-	loop := func(h loopHandler) []consumer { return []consumer{queueLoop("loop", defaultConcurrency, h)} }
-	oneAtATime := func(h loopHandler) []consumer {
-		return []consumer{sessionLoop("session loop", defaultConcurrency, 1, h)}
+	// At the default concurrency, three replicas and the emulators would need more than two cores.
+	for _, n := range []int{1, 3, 6} {
+		all = append(all, workload{
+			name: fmt.Sprint("replicas-", n), messages: 800 * n, handler: "create", concurrency: 4, replicas: n,
+			trips: 1, documents: 1,
+		})
+	}
+	for _, n := range []int{1, 3, 6} {
+		all = append(all, workload{
+			name: fmt.Sprint("relay-", n), messages: 3000, handler: "send", replicas: n, relay: true,
+			documents: 1, outgoing: 1,
+		})
 	}
 
-	var etagLoops []consumer
-	for _, concurrency := range []int{1, 2, 4, 16, 64} {
-		etagLoops = append(etagLoops, queueLoop("best ETag loop", concurrency, loopReplace))
-	}
+	all = append(all,
+		workload{name: "pg-tx", postgres: true, messages: 640, handler: "pg-tx", trips: 3},
+		workload{name: "pg-queue", postgres: true, messages: 1600, handler: "pg-queue", trips: 1},
+		workload{
+			name: "pg-million", postgres: true, extra: true, messages: 2400, handler: "pg-queue", inbox: 1_000_000,
+			trips: 1,
+		},
+	)
 
-	return []workload{
-		{
-			name: "create", messages: 640, documents: 1,
-			worker: newWorker(queue, create), baselines: loop(loopCreate),
-		},
-		{
-			name: "create-64", messages: 2560, documents: 1,
-			worker:    newWorker(worker.Config{Concurrency: 64}, create),
-			baselines: []consumer{queueLoop("loop", 64, loopCreate)},
-		},
-		{
-			name: "create-wide", messages: 640, documents: 1,
-			worker:    newWorker(queue, create),
-			baselines: []consumer{queueLoop("loop", 2*defaultConcurrency, loopCreate)},
-		},
-		{
-			name: "create-prefetch", extra: true, messages: 640, documents: 1,
-			worker:    newWorker(queue, create),
-			baselines: []consumer{prefetchLoop("prefetch loop", defaultConcurrency, loopCreate)},
-		},
-		{
-			name: "create-1kb", extra: true, messages: 640, bodySize: 1000, documents: 1,
-			worker: newWorker(queue, create), baselines: loop(loopCreate),
-		},
-		{
-			name: "claim", messages: 480, documents: 2,
-			worker: newWorker(claims, create), baselines: loop(loopClaim),
-		},
-		{
-			name: "change-patch", messages: 480, target: ownEntity, documents: 1, increments: 1,
-			worker: newWorker(queue, patch), baselines: loop(loopPatch),
-		},
-		{
-			name: "change-replace", messages: 480, target: ownEntity, documents: 1, increments: 1,
-			worker: newWorker(queue, replace), baselines: loop(loopReplace),
-		},
-		{
-			name: "change-upsert", extra: true, messages: 480, target: ownEntity, increments: 1,
-			worker: newWorker(queue, upsert), baselines: loop(loopUpsert),
-		},
-		{
-			name: "change-stale", extra: true, messages: 480, target: ownEntity, documents: 1,
-			worker: newWorker(queue, stale), baselines: loop(loopStale),
-		},
-		{
-			name: "ignore", extra: true, messages: 640,
-			worker: newWorker(queue, ignore), baselines: loop(loopIgnore),
-		},
-		{
-			name: "session-long", messages: 1600, sessionLength: 100, documents: 1,
-			worker: newWorker(sessions, create), baselines: oneAtATime(loopCreate),
-		},
-		{
-			name: "session-replace", extra: true, messages: 1600, sessionLength: 100,
-			target: ownEntity, documents: 1, increments: 1,
-			worker: newWorker(sessions, replace), baselines: oneAtATime(loopReplace),
-		},
-		{
-			name: "session-outbox", extra: true, messages: 1600, sessionLength: 100, documents: 1, outgoing: 1,
-			worker: newWorker(sessionOutbox, createAndSend(1)), baselines: oneAtATime(loopCreateAndSend),
-		},
-		{
-			name: "session-batched", extra: true, messages: 1600, sessionLength: 100, documents: 1,
-			worker:    newWorker(sessions, create),
-			baselines: []consumer{sessionLoop("batching loop", defaultConcurrency, 32, loopCreate)},
-		},
-		{
-			name: "session-single", messages: 160, sessionLength: 1, documents: 1,
-			worker: newWorker(sessions, create), baselines: oneAtATime(loopCreate),
-		},
-		{
-			name: "hot", messages: 240, target: hotEntity, documents: 1, increments: 1,
-			worker: newWorker(queue, replace), baselines: etagLoops,
-		},
-		{
-			name: "hot-group", messages: 320, target: hotEntity, documents: 1, increments: 1,
-			worker: newWorker(grouped, replace), baselines: etagLoops,
-		},
-		{
-			name: "outbox-1", messages: 480, documents: 1, outgoing: 1,
-			worker: newWorker(outbox, createAndSend(1)), baselines: loop(loopCreateAndSend),
-		},
-		{
-			name: "outbox-3", messages: 480, documents: 1, outgoing: 3,
-			worker: newWorker(outbox, createAndSend(3)), baselines: loop(loopCreateAndSend),
-		},
-		{
-			name: "relay", messages: 480, documents: 1, outgoing: 1,
-			worker: newRelay(outbox, createAndSend(1)), baselines: []consumer{newWorker(outbox, createAndSend(1))},
-		},
+	for i := range all {
+		w := &all[i]
+		w.concurrency = cmp.Or(w.concurrency, defaultConcurrency)
+		w.replicas = cmp.Or(w.replicas, 1)
 	}
+	return all
 }
 
 func workloadNamed(t *testing.T, name string) workload {
@@ -181,42 +137,21 @@ func workloadNamed(t *testing.T, name string) workload {
 	return all[i]
 }
 
-func newWorker(c worker.Config, h worker.HandlerFunc) consumer {
-	start := func(r *trial) func() {
-		changes := r.workload.target != noEntity
-		if changes {
-			partition, err := admission.ParsePartitionSource("body:/pk")
-			require.NoError(r.t, err)
-			c.Admission.Partition = partition
-		}
-
-		counted := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
-			r.handlerRuns.Add(1)
-			return h(ctx, m)
-		}
-		return r.startWorker(c, changes || c.Claim.Lease > 0, counted)
+// writers returns how many store requests of one replica can usefully be in flight.
+func (w workload) writers() int {
+	switch {
+	case w.target == hotEntity:
+		return 1
+	case w.postgres:
+		return poolSize
 	}
-	return consumer{name: "worker intake", concurrency: c.Concurrency, start: start}
+	return w.concurrency
 }
 
-// newRelay returns a worker that finds the whole backlog committed but unsent, as after a
-// destination outage.
-func newRelay(c worker.Config, h worker.HandlerFunc) consumer {
-	intake := newWorker(c, h)
-
-	// These are the lowest values allowed. They affect when draining starts, not its rate.
-	c.Outbox.SweepEvery = time.Second
-	c.Outbox.SweepAfter = 10 * time.Second
-
-	relay := newWorker(c, h)
-	relay.prepare = func(r *trial) {
-		require.NoError(r.t, r.Broker.SetStatus(destination, servicebus.Disabled))
-		stop := intake.start(r)
-		r.awaitEmpty()
-		stop()
-
-		time.Sleep(c.Outbox.SweepAfter)
-		require.NoError(r.t, r.Broker.SetStatus(destination, servicebus.Active))
+// limit returns the highest rate that the store's round trips allow, or 0 if they set none.
+func (w workload) limit(l latency) float64 {
+	if w.trips == 0 || l.store == 0 {
+		return 0
 	}
-	return relay
+	return float64(w.replicas*w.writers()) / (float64(w.trips) * l.store.Seconds())
 }

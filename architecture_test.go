@@ -161,7 +161,10 @@ func TestImports_KeepFlowFromWorker(t *testing.T) {
 }
 
 func TestImports_RestrictCosmosSDK(t *testing.T) {
-	allowed := []string{module + "cosmosstore", module + "worker/app"}
+	allowed := []string{
+		module + "cosmosstore", module + "worker/app",
+		module + "internal/fixture/bench/loop", module + "internal/fixture/bench/cmd/loop", // the benchmark's baseline
+	}
 	for _, row := range goList(t, "-f", "{{.ImportPath}} {{.Imports}}", "./...") {
 		path, imports, _ := strings.Cut(row, " ")
 		if strings.Contains(imports, "sdk/data/azcosmos") {

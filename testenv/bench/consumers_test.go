@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/orderworker/orderworker/testenv/bench/internal/handlers"
-	"github.com/orderworker/orderworker/testenv/bench/internal/loop"
+	"github.com/orderworker/orderworker/internal/fixture/bench/handlers"
+	"github.com/orderworker/orderworker/internal/fixture/bench/loop"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 )

@@ -1,5 +1,6 @@
 // Package bench compares the worker with hand-written SDK loops on the embedded emulators and on a
-// PostgreSQL server. It contains only tests; the consumers that they run are under internal.
+// PostgreSQL server. It contains only tests. The consumers that they run are in
+// internal/fixture/bench.
 //
 // Wall-clock throughput depends on the machine, so make bench prints it and nothing asserts it. The
 // tests assert round trips, request charges, and throughput ratios in the simulated time of

@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/orderworker/orderworker/testenv/bench/internal/loop"
-	"github.com/orderworker/orderworker/testenv/bench/internal/profile"
+	"github.com/orderworker/orderworker/internal/fixture/bench/loop"
+	"github.com/orderworker/orderworker/internal/fixture/bench/profile"
 )
 
 // usage is what the processes of a consumer have used.
@@ -26,7 +26,7 @@ type usage struct {
 func buildPrograms(t *testing.T) string {
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s", "-o", dir,
-		"../../cmd/orderworker", "./internal/cmd/...")
+		"../../cmd/orderworker", "../../internal/fixture/bench/cmd/...")
 
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)

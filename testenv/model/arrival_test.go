@@ -49,6 +49,7 @@ func (w *world) send(planned *message) {
 	defer w.register.Unlock()
 
 	m.sequence = w.enqueue(servicebus.Message{
+		Header:     m.header(),
 		Properties: properties,
 		ApplicationProperties: servicebus.Map{
 			{Key: "order", Value: orderOf(m.key)},

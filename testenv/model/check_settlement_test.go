@@ -3,9 +3,6 @@ package model_test
 import (
 	"maps"
 	"slices"
-	"time"
-
-	"github.com/orderworker/orderworker/testenv/history"
 )
 
 // checkSettlements finds each message's place in the serial order: its commit, or a state between
@@ -13,7 +10,7 @@ import (
 func (c *checker) checkSettlements() {
 	reached := map[string]int{} // an event, since a session can span partitions
 	for _, t := range c.traces {
-		if t.outcome == "" || t.outcome == failed {
+		if t.outcome == "" || t.outcome == failed || t.outcome.timedOut() {
 			continue
 		}
 
@@ -141,12 +138,7 @@ func (c *checker) doubtNeedsOperator(t trace) bool {
 // step. Without OnceOnly, the worker cannot tell whether that run had made its call.
 func (c *checker) readFailed(t trace) bool {
 	reads := slices.ContainsFunc(c.copiesOf(t), func(t trace) bool { return c.routes[t.route].readsState() })
-	outage := slices.ContainsFunc(c.events, func(e history.Event) bool {
-		began := e.At.Sub(c.start)
-		length, _ := time.ParseDuration(e.Note)
-		return e.Op == opOutage && e.Key == string(storeOutage) && length >= longOutage &&
-			t.at <= began+length && began <= t.settledAt
-	})
+	outage := c.storeDown(longOutage, t.at, t.settledAt)
 
 	return c.claims && c.doubtNeedsOperator(t) && !c.onceOnly && !c.reconcilesSteps && reads && outage
 }

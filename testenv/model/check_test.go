@@ -72,6 +72,7 @@ func check(s *scenario, o observation) []violation {
 	c.checkRunOrder()
 	c.checkStoppedSessions()
 	c.checkLeftovers()
+	c.checkLifetimes()
 	c.checkLiveness()
 
 	return c.violations
@@ -91,6 +92,8 @@ func (c *checker) replayDelivery(e history.Event) {
 		return
 	case history.Complete:
 		t.outcome = completed
+	case history.Expired:
+		t.outcome = discarded
 	case history.DeadLetter, opAnswer:
 		t.outcome = outcome(e.Note)
 	default:

@@ -47,6 +47,16 @@ func (w *world) lastIncident() time.Duration {
 	return w.incidentsEnd
 }
 
+// storeDown reports whether a store outage of at least some length overlaps a period.
+func (o observation) storeDown(atLeast, from, to time.Duration) bool {
+	return slices.ContainsFunc(o.events, func(e history.Event) bool {
+		began := e.At.Sub(o.start)
+		length, _ := time.ParseDuration(e.Note)
+		return e.Op == opOutage && e.Key == string(storeOutage) && length >= atLeast &&
+			from <= began+length && began <= to
+	})
+}
+
 // afterCall causes the incident that the scenario ties to an external call.
 func (w *world) afterCall(r *replica) {
 	kind := w.afterCalls[w.provider.calls.Add(1)]

@@ -16,6 +16,7 @@ type message struct {
 	session   string
 	via       channel
 	at        time.Duration
+	ttl       time.Duration // zero for the queue's
 
 	// The world sets these when the message arrives.
 	number   int64    // counts arrivals from 1
@@ -61,6 +62,9 @@ func (m *message) failure() failure {
 func (m *message) String() string {
 	text := fmt.Sprintf("#%d %s %s route%d amount=%d p%d %s %s",
 		m.number, m.via, m.key, m.route, m.Amount, m.partition, m.session, m.failure())
+	if m.ttl > 0 {
+		text += fmt.Sprint(" ttl=", m.ttl)
+	}
 
 	return strings.Join(strings.Fields(text), " ")
 }

@@ -31,7 +31,9 @@ const (
 	deliveryLimit     outcome = "MaxDeliveryCountExceeded"
 	stepSkipped       outcome = "StepSkipped"
 	invalidEffects    outcome = "InvalidEffects"
+	ttlExpired        outcome = "TTLExpiredException"
 
+	discarded outcome = "discarded" // by the broker, when its time to live ended
 	failed    outcome = "failed"    // a request's client cannot tell whether it is committed
 	unapplied outcome = "unapplied" // an operator's action left the dead letter in its queue
 )

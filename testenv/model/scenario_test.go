@@ -48,6 +48,7 @@ type features struct {
 	operator                 bool // works through the dead letters at the end
 	stopSessions             bool // at a dead letter, until the operator has removed it
 	conversations            bool // handlers reply, and send timeouts to their own queue
+	lifetimes                bool // messages have a short time to live
 	longOutage               bool
 	stall                    stall
 	quietDay, recordsExpire  bool // a day passes at the end, and then senders repeat messages
@@ -161,6 +162,7 @@ func generate(seed uint64) *scenario {
 	d.applyStoppedSessions(s)
 	d.applyLongOutage(s)
 	d.applyShortOverlap(s)
+	d.applyLifetimes(s)
 
 	return s
 }

@@ -41,23 +41,25 @@ func TestCommitter_RecordsReconciledOutcomeDespiteWithoutRecord(t *testing.T) {
 	})
 }
 
-func TestReconciler_OrIgnoreCompletesClaim(t *testing.T) {
+func TestReconciler_IgnoringCompletesClaimWithItsCode(t *testing.T) {
 	t.Parallel()
 
 	debit := worker.Patch("a", worker.Increment("/n", -70)).Where("c.n >= @1", 70).OrIgnore("TooLow")
-	withClaims(t, worker.Intervene, func(b *bank) {
-		b.write(setBalance("a", 0))
-		b.config.Claim.Reconciler = alwaysDone(worker.Apply(debit))
-		c, h := b.committer(), returning(worker.Effects{}, worker.InDoubt(errors.New("no response")))
+	for _, effects := range []worker.Effects{worker.Apply(debit), worker.Ignore("TooLow")} {
+		withClaims(t, worker.Intervene, func(b *bank) {
+			b.write(setBalance("a", 0))
+			b.config.Claim.Reconciler = alwaysDone(effects)
+			c, h := b.committer(), returning(worker.Effects{}, worker.InDoubt(errors.New("no response")))
 
-		_, err := c.Commit(b.Context(), requestWithKey("1"), h)
-		require.Error(b, err)
+			_, err := c.Commit(b.Context(), requestWithKey("1"), h)
+			require.Error(b, err)
 
-		for _, repeated := range []bool{false, true} {
-			got, err := c.Commit(b.Context(), requestWithKey("1"), h)
-			require.NoError(b, err)
-			require.Equal(b, worker.Response{Ignored: "TooLow", Repeated: repeated}, got)
-			b.write(setBalance("a", 100))
-		}
-	})
+			for _, repeated := range []bool{false, true} {
+				got, err := c.Commit(b.Context(), requestWithKey("1"), h)
+				require.NoError(b, err)
+				require.Equal(b, worker.Response{Ignored: "TooLow", Repeated: repeated}, got)
+				b.write(setBalance("a", 100))
+			}
+		})
+	}
 }

@@ -129,7 +129,8 @@ func (t *transaction) consultReconciler(ctx context.Context, r Reconciler, judge
 	}), nil)
 
 	if res.is(CauseIgnored) { // its transaction is rolled back, but the claim still has to be completed
-		res = t.accept(ctx, Effects{resolved: true})
+		t.prepare(Effects{ignored: res.reason}, nil)
+		res = nil
 	}
 	if res == nil {
 		t.replaceClaim(expired)

@@ -67,7 +67,7 @@ func (w *world) newReplica() *replica {
 			groupCommit:  enabled(w.groupCommit),
 			deferral:     enabled(w.deferral),
 			claims:       w.claims && (!w.claimsRollOut || enabled(true)),
-			inboxRecords: !embeds || w.mixedOptIns && d.percent(50),
+			inboxRecords: !embeds || w.mixedOptIns && !w.mixedRecords && d.percent(50),
 		},
 		killed:   make(chan struct{}),
 		exited:   make(chan struct{}),

@@ -42,7 +42,7 @@ type features struct {
 	claimsRollOut            bool // and only some have claims
 	backlog                  bool // the queue begins with many messages that are scheduled for much later
 	embedded                 bool // inbox records are in the first document; with mixedOptIns, in some replicas
-	mixedRecords             bool // and some actions are WithoutRecord
+	mixedRecords             bool // in every replica, and some actions are WithoutRecord
 	migration                migration
 	shortOverlap             bool // of the migration; it ends before the operator acts
 	operator                 bool // works through the dead letters at the end

@@ -40,6 +40,11 @@ type Config struct {
 	// to 0, which is off.
 	SessionMaxCrashes int
 
+	// DisableReceiveAhead makes the worker receive only the messages that it can start at once. By
+	// default, while messages finish quickly, it also holds those that it expects to start within a
+	// few round trips to Service Bus. It does not affect sessions.
+	DisableReceiveAhead bool
+
 	// RateLimit is the maximum number of handler runs per second in this worker, including retries.
 	// Defaults to 0, which is unlimited.
 	RateLimit float64

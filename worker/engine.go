@@ -78,6 +78,7 @@ func (e *engine) consumerConfig(b Broker) consumer.Config {
 		},
 		Pool:            e.pool,
 		Concurrency:     c.Concurrency,
+		ReceiveAhead:    !c.DisableReceiveAhead,
 		RateLimit:       c.RateLimit,
 		LockDuration:    c.LockDuration,
 		StoreTimeout:    c.StoreTimeout,

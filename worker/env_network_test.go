@@ -11,22 +11,7 @@ import (
 
 // slowClient returns clients over a network that delays every byte by d.
 func (e *env) slowClient(d time.Duration) func() (*azservicebus.Client, error) {
-	return func() (*azservicebus.Client, error) {
-		return azservicebus.NewClientFromConnectionString(e.broker.ConnectionString("embedded.example"),
-			&azservicebus.ClientOptions{
-				NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
-					conn, err := e.broker.Dial(ctx)
-					if err != nil {
-						return nil, err
-					}
-
-					near, far := net.Pipe()
-					go forwardBytes(far, conn, d)
-					go forwardBytes(conn, far, d)
-					return near, nil
-				},
-			})
-	}
+	return (&gate{e: e, delay: d}).client
 }
 
 // forwardBytes copies between connections with a latency of d. When either fails, it closes both.

@@ -164,8 +164,9 @@ type running struct {
 
 // A gate dials the broker, and refuses connections while shut.
 type gate struct {
-	e    *env
-	shut atomic.Bool
+	e     *env
+	delay time.Duration // of every byte, in each direction
+	shut  atomic.Bool
 }
 
 // client returns a client with a dedicated connection to the emulator.
@@ -176,7 +177,16 @@ func (g *gate) client() (*azservicebus.Client, error) {
 				if g.shut.Load() {
 					return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 				}
-				return g.e.broker.Dial(ctx)
+
+				conn, err := g.e.broker.Dial(ctx)
+				if err != nil || g.delay == 0 {
+					return conn, err
+				}
+
+				near, far := net.Pipe()
+				go forwardBytes(far, conn, g.delay)
+				go forwardBytes(conn, far, g.delay)
+				return near, nil
 			},
 		})
 }
@@ -186,7 +196,13 @@ func (e *env) client() (*azservicebus.Client, error) { return (&gate{e: e}).clie
 // start starts a worker. It is stopped when the test ends.
 func (e *env) start(c worker.Config) *running {
 	e.Helper()
-	g := &gate{e: e}
+	return e.startDistant(c, 0)
+}
+
+// startDistant starts a worker that has the given round trip to the broker.
+func (e *env) startDistant(c worker.Config, roundTrip time.Duration) *running {
+	e.Helper()
+	g := &gate{e: e, delay: roundTrip / 2}
 	r := e.startWithBroker(c, worker.NewBroker(g.client, "orders"))
 	r.gate = g
 	return r

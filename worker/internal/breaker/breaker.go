@@ -86,8 +86,8 @@ func (b *Breaker) Waiting() int {
 }
 
 // Room returns how many more messages may start when inFlight are in flight. Suspects are not
-// counted, up to twice the capacity.
-func (b *Breaker) Room(inFlight int) int {
+// counted, up to twice the capacity. A closed breaker allows ahead more.
+func (b *Breaker) Room(inFlight, ahead int) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -95,6 +95,7 @@ func (b *Breaker) Room(inFlight int) int {
 	switch b.state {
 	case Closed:
 		limit = b.config.Capacity + b.blame.suspectsInFlight()
+		inFlight -= ahead
 	case Trial:
 		limit = min(1+b.unwritten+b.slow, b.config.Capacity) + b.blame.waiting
 	case Ramp:

@@ -52,7 +52,7 @@ func TestBreaker_Transitions(t *testing.T) {
 		close(stop)
 		_, err := b.Acquire(t.Context(), stop, 1)
 		require.ErrorIs(t, err, ErrNoPermit)
-		require.Zero(t, b.Room(0))
+		require.Zero(t, b.Room(0, 0))
 		require.Zero(t, b.probeWait(), "the first probe is immediate")
 	})
 
@@ -98,8 +98,8 @@ func TestBreaker_Transitions(t *testing.T) {
 
 		b.recordProbe(Report{})
 		require.Equal(t, Trial, state(b))
-		require.Equal(t, 1, b.Room(0))
-		require.Zero(t, b.Room(1))
+		require.Equal(t, 1, b.Room(0, 0))
+		require.Zero(t, b.Room(1, 0))
 
 		p, err := b.Acquire(t.Context(), nil, 1)
 		require.NoError(t, err)
@@ -113,10 +113,10 @@ func TestBreaker_Transitions(t *testing.T) {
 
 		try(t, b, good)
 		require.Equal(t, Ramp, state(b))
-		require.Equal(t, 1, b.Room(0))
+		require.Equal(t, 1, b.Room(0, 0))
 		for want := 2; want < 4; want++ {
 			try(t, b, good)
-			require.Equal(t, want, b.Room(0))
+			require.Equal(t, want, b.Room(0, 0))
 		}
 
 		try(t, b, good)

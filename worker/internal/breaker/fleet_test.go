@@ -196,7 +196,7 @@ func (f *fleet) stop(n int) {
 
 // receive makes a receive call for as many messages as there is room for, one call at a time.
 func (w *worker) receive() {
-	if w.calling || w.stopping || w.b.Room(w.used) <= 0 {
+	if w.calling || w.stopping || w.b.Room(w.used, 0) <= 0 {
 		return
 	}
 	w.calling = true
@@ -210,7 +210,7 @@ func (w *worker) receive() {
 // deliver completes a receive call with up to n messages.
 func (w *worker) deliver(n int) {
 	f := w.f
-	n = min(n, len(f.queue), max(0, w.b.Room(w.used)))
+	n = min(n, len(f.queue), max(0, w.b.Room(w.used, 0)))
 	ids := f.queue[:n]
 	f.queue = f.queue[n:]
 	f.after(f.latency(f.load.Broker), func() {

@@ -25,20 +25,20 @@ func TestBreaker_SlowRunsMakeRoom(t *testing.T) {
 			b := New(Config{Capacity: 4})
 			b.state = tt.state
 			b.limit = 1
-			before := b.Room(0)
+			before := b.Room(0, 0)
 
 			var ends []func()
 			for range tt.runs {
 				ends = append(ends, b.Running())
 			}
 			time.Sleep(tt.took)
-			require.Equal(t, tt.want, b.Room(0), "%+v", tt)
+			require.Equal(t, tt.want, b.Room(0, 0), "%+v", tt)
 
 			for _, end := range ends {
 				end()
 			}
 			time.Sleep(time.Minute)
-			require.Equal(t, before, b.Room(0), "%+v", tt)
+			require.Equal(t, before, b.Room(0, 0), "%+v", tt)
 		})
 	}
 }

@@ -29,6 +29,7 @@ type Config struct {
 	Pool *supervise.Pool
 
 	Concurrency  int
+	ReceiveAhead bool
 	RateLimit    float64
 	LockDuration time.Duration
 	StoreTimeout time.Duration
@@ -56,6 +57,7 @@ type Consumer struct {
 	waiting   *waitlist.List
 	receiver  *receiver.Receiver
 	deferrals *deferrals
+	lineup    lineup
 	sessions  *sessions // nil without sessions
 
 	stop      chan struct{} // closed when draining begins
@@ -74,6 +76,7 @@ func New(config Config, e Engine) *Consumer {
 		config:    config,
 		engine:    e,
 		health:    newHealth(e.Observe),
+		lineup:    lineup{places: map[chan struct{}]int64{}},
 		stop:      make(chan struct{}),
 		forceStop: make(chan struct{}),
 		abort:     make(chan struct{}),
@@ -81,9 +84,10 @@ func New(config Config, e Engine) *Consumer {
 
 	c.flow = flow.New(flow.Config{
 		Concurrency:  config.Concurrency,
+		ReceiveAhead: config.ReceiveAhead,
 		MaxParked:    config.MaxLocked,
 		RateLimit:    config.RateLimit,
-		StoreRoom:    func(inFlight int) int { return c.breaker.Room(inFlight) },
+		StoreRoom:    func(inFlight, ahead int) int { return c.breaker.Room(inFlight, ahead) },
 		WithoutStore: func() { c.breaker.WithoutStore() },
 		Hung:         c.health.hungChanged,
 	})

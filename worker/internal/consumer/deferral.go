@@ -235,7 +235,10 @@ func (f *deferrals) recall(work context.Context, m waitlist.Message) {
 	}
 
 	received[0].State = azservicebus.MessageStateDeferred
-	c.start(work, received, nil, f.credits)
+	c.start(work, received, nil, func(sequence int64, size int) *flow.Ticket {
+		f.credits.Take()
+		return c.flow.Admit(sequence, size, f.credits.Free)
+	})
 }
 
 // peekOne returns the message with a sequence number, or nil if it is gone.

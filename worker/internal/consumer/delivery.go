@@ -28,6 +28,8 @@ type delivery struct {
 	crashes *crashCounter // nil unless crashes are counted
 	ticket  *flow.Ticket
 	job     Job
+	// leaveLineup lets the next message of the [lineup] run. It may be called repeatedly.
+	leaveLineup func()
 
 	note      waitlist.Note
 	heldSince time.Time // see [policy.Facts.HeldSince]
@@ -41,15 +43,16 @@ type delivery struct {
 	warned    bool      // see [delivery.warnOfRestarts]
 }
 
-// newDelivery puts a message in flight. credit releases the credit against which it was received.
-func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, credit func()) *delivery {
+// newDelivery puts a message in flight.
+func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, ticket *flow.Ticket) *delivery {
 	d := &delivery{c: c, message: m, original: m, sequence: SequenceOf(m), received: time.Now(), lock: l}
 	d.lockedAt = d.received
 	d.heldSince = d.received
 	d.expires = expiresAt(m)
 	d.note, _ = waitlist.ParseNote(d.sequence, m.ApplicationProperties[PropertyRetry])
 	d.note.Sequence = d.sequence
-	d.ticket = c.flow.Admit(d.sequence, len(m.Body), credit)
+	d.ticket = ticket
+	d.leaveLineup = func() {}
 	return d
 }
 
@@ -110,6 +113,7 @@ func (d *delivery) queueForSettlement() {
 
 // attempt makes passes until this delivery is over, and returns how to settle it.
 func (d *delivery) attempt(ctx context.Context) policy.Action {
+	d.lineUp(ctx)
 	due := d.admit(ctx)
 	for passes := 1; ; passes++ {
 		if due {
@@ -119,9 +123,11 @@ func (d *delivery) attempt(ctx context.Context) policy.Action {
 
 		switch plan := d.plan(passes); plan.Action {
 		case policy.Hold:
+			d.leaveLineup()
 			// The message keeps its credit, because new messages could not be committed either.
 			due = backoff.SleepUnless(ctx, d.c.stop, plan.Wait)
 		case policy.Retry, policy.Delay:
+			d.leaveLineup()
 			due = d.wait(ctx, plan.Action)
 		case policy.Expire:
 			d.job.Interrupt(d.expired())
@@ -227,6 +233,7 @@ func (d *delivery) settle(ctx context.Context, action policy.Action) Settlement 
 	case policy.Complete:
 		s = d.lock.settle(ctx, d.original, action, Note{})
 	case policy.Abandon, policy.Defer:
+		d.note.Delivery = d.message.DeliveryCount
 		s = d.lock.settle(ctx, d.original, action, Note{Properties: retryProperties(d.note)})
 	case policy.DeadLetter:
 		s = d.lock.settle(ctx, d.original, action, d.job.DeadLetterNote())
@@ -240,6 +247,7 @@ func (d *delivery) settle(ctx context.Context, action policy.Action) Settlement 
 		InFlight:   d.c.flow.InFlight(),
 	})
 	d.reschedule(action, s)
+	d.leaveLineup()
 	d.ticket.Close()
 	return s
 }

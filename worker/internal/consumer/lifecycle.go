@@ -45,7 +45,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 		loops.Go(func() { c.deferrals.recallLoop(ctx, work) })
 		loops.Go(func() {
 			c.receiver.Run(ctx, func(m []*azservicebus.ReceivedMessage, l *receiver.Link) {
-				c.start(work, m, l, c.flow.Credits())
+				c.start(work, m, l, c.flow.Receive)
 			})
 		})
 	} else {
@@ -127,12 +127,12 @@ func waitFor(done, abort <-chan struct{}, d time.Duration) bool {
 	return false
 }
 
-// start processes each message on a pool goroutine, taking a credit for each.
+// start processes each message on a pool goroutine, with the ticket that admit returns.
 func (c *Consumer) start(
 	work context.Context,
 	messages []*azservicebus.ReceivedMessage,
 	l *receiver.Link,
-	credits *flow.Credits,
+	admit func(sequence int64, size int) *flow.Ticket,
 ) {
 	c.starting.Lock()
 	defer c.starting.Unlock()
@@ -143,8 +143,7 @@ func (c *Consumer) start(
 	}
 
 	for _, m := range messages {
-		credits.Take()
-		d := c.newDelivery(m, c.newMessageLock(m, l), credits.Free)
+		d := c.newDelivery(m, c.newMessageLock(m, l), admit(SequenceOf(m), len(m.Body)))
 		c.deferrals.arrived(d.sequence)
 
 		c.deliveries.Add(1)

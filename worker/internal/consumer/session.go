@@ -214,7 +214,7 @@ func (s *session) handle(ctx, work context.Context, m *azservicebus.ReceivedMess
 	}
 
 	s.c.health.noticed(receiver.Notice{Kind: receiver.Arrived})
-	d := s.c.newDelivery(m, s.lock, s.yield)
+	d := s.c.newDelivery(m, s.lock, s.c.flow.Admit(SequenceOf(m), len(m.Body), s.yield))
 	d.crashes = s.mark.crashCounter(d.sequence)
 	d.recheck = !s.caughtUp
 	d.lockedAt = s.accepted

@@ -177,7 +177,7 @@ func (c *Consumer) untilBreakerOpens(ctx context.Context) (context.Context, cont
 	go func() {
 		for ctx.Err() == nil {
 			changed := c.flow.Changed()
-			if c.breaker.Room(0) <= 0 {
+			if c.breaker.Room(0, 0) <= 0 {
 				cancel()
 			}
 

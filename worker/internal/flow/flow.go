@@ -22,14 +22,17 @@ const (
 
 // Config configures a [Controller].
 type Config struct {
-	// Concurrency is the number of slots, and of settlement tokens.
+	// Concurrency is the number of slots, and the least number of settlement tokens.
 	Concurrency int
+	// ReceiveAhead allows more credits and tokens than slots while messages finish quickly.
+	ReceiveAhead bool
 	// MaxParked is the number of parked messages and sessions at which receiving pauses.
 	MaxParked int
 	// RateLimit is the maximum number of handler runs per second, or 0.
 	RateLimit float64
-	// StoreRoom returns how many more messages the store's health allows beside those in flight.
-	StoreRoom func(inFlight int) int
+	// StoreRoom returns how many more messages the store's health allows beside those in flight. A
+	// healthy store allows ahead more than there are slots.
+	StoreRoom func(inFlight, ahead int) int
 	// WithoutStore is called once for each delivery that ends or waits without evidence about the
 	// store.
 	WithoutStore func()
@@ -44,7 +47,8 @@ type Controller struct {
 	slots    slots
 	hung     level         // slots occupied by calls that ignored their context
 	limiter  *rate.Limiter // nil if unlimited
-	settling chan struct{} // one token for each message that is being settled
+	ahead    ahead
+	settling slots // one token for each message that is being settled
 	inFlight inFlight
 	room     signal
 
@@ -59,8 +63,15 @@ func New(c Config) *Controller {
 		credits:  NewCredits(),
 		slots:    slots{capacity: c.Concurrency},
 		hung:     level{limit: c.Concurrency, crossed: c.Hung},
-		settling: make(chan struct{}, c.Concurrency),
+		settling: slots{capacity: c.Concurrency},
 		inFlight: inFlight{deliveries: map[int64]int{}},
+	}
+	f.ahead = ahead{
+		slots:     c.Concurrency,
+		rateLimit: c.RateLimit,
+		credits:   f.credits,
+		settling:  &f.settling,
+		expired:   f.room.send,
 	}
 	if c.RateLimit > 0 {
 		f.limiter = rate.NewLimiter(rate.Limit(c.RateLimit), 1)
@@ -72,13 +83,13 @@ func New(c Config) *Controller {
 func (f *Controller) Credits() *Credits { return f.credits }
 
 // Room returns how many more messages may be received.
-func (f *Controller) Room() int { return f.roomBeside(f.credits.InUse()) }
+func (f *Controller) Room() int { return f.roomBeside(f.ahead.snapshot()) }
 
-func (f *Controller) roomBeside(used int) int {
+func (f *Controller) roomBeside(used, ahead int) int {
 	if f.Full() {
 		return 0
 	}
-	return f.config.StoreRoom(used)
+	return f.config.StoreRoom(used, ahead)
 }
 
 // MayRecall reports whether another deferred message may be received against the given credits.
@@ -86,20 +97,21 @@ func (f *Controller) roomBeside(used int) int {
 // parking limits to new ones.
 func (f *Controller) MayRecall(c *Credits) bool {
 	messages, bytes := f.Parked()
-	return f.config.StoreRoom(c.InUse()) > 0 && messages <= f.config.MaxParked*3/4 && bytes <= maxParkedBytes*3/4
+	return f.config.StoreRoom(c.InUse(), 0) > 0 && messages <= f.config.MaxParked*3/4 && bytes <= maxParkedBytes*3/4
 }
 
 // StoreChanged announces that StoreRoom may have changed.
 func (f *Controller) StoreChanged() { f.room.send() }
 
-// Changed returns a channel that is closed by the next [Controller.StoreChanged].
+// Changed returns a channel that is closed by the next [Controller.StoreChanged], or when the
+// worker stops receiving ahead.
 func (f *Controller) Changed() <-chan struct{} { return f.room.changed() }
 
 // Reserve waits for room and takes a credit. It returns false if ctx ends first.
 func (f *Controller) Reserve(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		changed := f.Changed()
-		if f.credits.takeIf(f.roomBeside) {
+		if f.credits.takeIf(func(used int) int { return f.roomBeside(used, 0) }) {
 			return true
 		}
 

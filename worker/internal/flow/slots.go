@@ -92,6 +92,15 @@ func (s *slots) release(p Priority) {
 	s.grantLocked()
 }
 
+// resize changes the capacity. Slots that are in use beyond it are not granted again.
+func (s *slots) resize(capacity int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.capacity = capacity
+	s.grantLocked()
+}
+
 func (s *slots) grantLocked() {
 	for s.used < s.capacity {
 		retry := len(s.retries) > 0 && s.retrying < max(s.capacity*3/4, 1)

@@ -1,6 +1,9 @@
 package flow
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // A Ticket is what one delivery holds: a credit from its arrival until it parks or settles, a slot
 // while it runs, and a token while it is settled. One goroutine uses it at a time.
@@ -15,6 +18,11 @@ type Ticket struct {
 	parked       bool
 	settling     bool
 	withoutStore bool
+
+	// measured is true if the message's timing decides how many are received ahead.
+	measured bool
+	since    time.Time     // when it got its slot or its token
+	running  time.Duration // how long it has had a slot
 }
 
 // Admit returns the ticket for a message with a body of size bytes. credit releases the credit
@@ -22,6 +30,16 @@ type Ticket struct {
 func (f *Controller) Admit(sequence int64, size int, credit func()) *Ticket {
 	f.inFlight.enter(sequence)
 	return &Ticket{flow: f, sequence: sequence, size: int64(size), credit: credit}
+}
+
+// Receive is [Controller.Admit] for a message from the receive loop, and takes its credit.
+func (f *Controller) Receive(sequence int64, size int) *Ticket {
+	f.credits.Take()
+	f.ahead.arrived(int64(size))
+
+	t := f.Admit(sequence, size, f.ahead.free)
+	t.measured = f.config.ReceiveAhead
+	return t
 }
 
 // Run waits for a slot, unless the ticket has one. It returns false if ctx ends or stop is closed
@@ -36,6 +54,7 @@ func (t *Ticket) Run(ctx context.Context, stop <-chan struct{}, p Priority) bool
 
 	t.hasSlot = true
 	t.priority = p
+	t.since = time.Now()
 	return true
 }
 
@@ -43,6 +62,7 @@ func (t *Ticket) Run(ctx context.Context, stop <-chan struct{}, p Priority) bool
 func (t *Ticket) Pause() {
 	if t.hasSlot {
 		t.hasSlot = false
+		t.running += time.Since(t.since)
 		t.flow.slots.release(t.priority)
 	}
 }
@@ -105,8 +125,9 @@ func (t *Ticket) WithoutStore() {
 // Settle waits for a settlement token and then releases the credit. The next message is thus
 // received while this one is settled, but settlements cannot pile up behind a slow broker.
 func (t *Ticket) Settle() {
-	t.flow.settling <- struct{}{}
+	t.flow.settling.acquire(context.Background(), nil, Fresh)
 	t.settling = true
+	t.since = time.Now()
 	t.releaseCredit()
 }
 
@@ -115,7 +136,10 @@ func (t *Ticket) Settle() {
 func (t *Ticket) Close() {
 	f := t.flow
 	if t.settling {
-		<-f.settling
+		f.settling.release(Fresh)
+	}
+	if t.settling && t.measured && !t.parked { // a message that parks makes room by itself
+		f.ahead.finished(t.running, time.Since(t.since))
 	}
 	if t.parked {
 		f.parked.messages.Add(-1)

@@ -17,7 +17,7 @@ func testConfig(concurrency int) Config {
 	return Config{
 		Concurrency:  concurrency,
 		MaxParked:    100,
-		StoreRoom:    func(inFlight int) int { return concurrency - inFlight },
+		StoreRoom:    func(inFlight, ahead int) int { return concurrency + ahead - inFlight },
 		WithoutStore: func() {},
 		Hung:         func(bool) {},
 	}
@@ -137,7 +137,7 @@ func TestTicket_ReturnsEverything(t *testing.T) {
 		require.Zero(t, bytes)
 		require.Zero(t, f.InFlight())
 		require.Zero(t, f.slots.used)
-		require.Empty(t, f.settling)
+		require.Zero(t, f.settling.used)
 		require.Equal(t, concurrency, f.Room())
 	})
 }

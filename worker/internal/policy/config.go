@@ -57,6 +57,12 @@ func (c Config) RestartsLeft(delivery uint32) (n int, few bool) {
 	return max(c.MaxDeliveries-int(delivery), 0), few
 }
 
+// MayHaveCrashed reports whether a message is on its last four deliveries, and the one before ended
+// without a settlement. noted is the last delivery that left a note. Sessions count crashes instead.
+func (c Config) MayHaveCrashed(delivery, noted uint32) bool {
+	return !c.Sessions && delivery > noted+1 && int64(delivery)+4 > int64(c.MaxDeliveries)
+}
+
 // lowOnDeliveries reports whether a message has spent so many deliveries that restarts endanger it.
 func (c Config) lowOnDeliveries(deliveries uint32) bool {
 	return deliveries > 2 && 2*int(deliveries) >= c.MaxDeliveries

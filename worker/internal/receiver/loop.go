@@ -29,7 +29,7 @@ const (
 )
 
 // Run receives until ctx is done and passes each batch to start immediately. It never requests more
-// than the free capacity.
+// than there is room for.
 func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedMessage, *Link)) {
 	failures := 0
 	r.contacted = time.Now()
@@ -66,6 +66,9 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 			r.silence(ctx, l)
 			continue
 		case interrupted:
+			if ctx.Err() == nil && l.credit > max(r.config.Room(), r.config.Concurrency) {
+				r.withdrawCredit() // it was issued to receive ahead, and the next messages may be slow
+			}
 			continue
 		case returnedEarly:
 			if r.linkLost(begun) {

@@ -31,6 +31,8 @@ type Note struct {
 	Route        string    `json:"route,omitempty"`
 	Dependency   string    `json:"dependency,omitempty"`
 	Blame        Blame     `json:"blame,omitempty"`
+	// Delivery is the delivery count with which the message was abandoned or deferred.
+	Delivery uint32 `json:"delivery,omitempty"`
 }
 
 // maxNoteBytes is well above any note that a worker writes.

@@ -141,7 +141,14 @@ func (d *draft) runSettings() []Setting {
 			Default:  "16",
 			Value:    flagvalue.Int(&d.worker.Concurrency, 1, 1000),
 			Help: "maximum number of messages running at once, from 1 to 1000; more can be in flight, waiting " +
-				"for a retry or for settlement",
+				"for a slot, a retry or settlement",
+		},
+		{
+			Variable: "WORKER_DISABLE_RECEIVE_AHEAD",
+			Flag:     "disable-receive-ahead",
+			Default:  "false",
+			Value:    flagvalue.Bool(&d.worker.DisableReceiveAhead),
+			Help:     "receive only the messages that can start at once, even while messages finish quickly",
 		},
 		{
 			Variable: "WORKER_SESSION_IDLE",

@@ -1,0 +1,85 @@
+package consumer
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/orderworker/orderworker/internal/backoff"
+)
+
+// lineUpFor is how long a message waits for the others that were locked together with it.
+const lineUpFor = time.Second
+
+// A lineup separates a message that kills the process from the messages that were in flight with
+// it. Their locks expire together, so they would all return, and die together, until Service Bus
+// dead-letters every one.
+//
+// Messages that are about to run out of deliveries in this way run one at a time, and their order
+// is reversed with each delivery. Each is thus settled before the culprit begins, in this delivery
+// or the next. It is safe for concurrent use.
+type lineup struct {
+	mu sync.Mutex
+	// places holds the rank of each message under a channel that is closed when it leaves.
+	places map[chan struct{}]int64
+}
+
+// join adds a message. The lowest rank goes first.
+func (l *lineup) join(rank int64) (leave func()) {
+	left := make(chan struct{})
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.places[left] = rank
+
+	return sync.OnceFunc(func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+
+		delete(l.places, left)
+		close(left)
+	})
+}
+
+// before returns the channel of the message directly before a rank, or nil if there is none.
+func (l *lineup) before(rank int64) (left chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for place, r := range l.places {
+		if r < rank && (left == nil || r > l.places[left]) {
+			left = place
+		}
+	}
+	return left
+}
+
+// lineUp waits for the message's place in the lineup, if it needs one. The wait also ends at
+// shutdown, because returning the message unprocessed would cost another delivery.
+func (d *delivery) lineUp(ctx context.Context) {
+	c, deliveries := d.c, d.message.DeliveryCount
+	if !c.config.Policy.MayHaveCrashed(deliveries, d.note.Delivery) {
+		return
+	}
+
+	rank := d.sequence
+	if deliveries%2 == 0 {
+		rank = -rank
+	}
+	d.leaveLineup = c.lineup.join(rank)
+
+	d.ticket.Park()
+	if !backoff.SleepUnless(ctx, c.stop, lineUpFor) {
+		return
+	}
+
+	for left := c.lineup.before(rank); left != nil; left = c.lineup.before(rank) {
+		select {
+		case <-left:
+		case <-c.stop:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}

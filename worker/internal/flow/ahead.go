@@ -1,0 +1,143 @@
+package flow
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// aheadHorizon is how long a message that is received ahead may expect to wait for a slot.
+	aheadHorizon = time.Second
+	// aheadRoundTrips is how many round trips to the broker the extra credits cover. A freed credit
+	// can wait for one behind a pending receive call, and needs another to bring a message. The
+	// third is the margin by which the rate can grow.
+	aheadRoundTrips = 3
+	// maxAheadPerSlot and maxAheadBytes bound what a worker holds when its messages turn slow.
+	maxAheadPerSlot = 6
+	maxAheadBytes   = 8 << 20
+)
+
+// ahead counts the credits beyond one per slot. They keep messages in transit while the slots are
+// busy, so that a free slot does not wait for the broker.
+//
+// The count rises by one when a message is settled, and falls by one when a credit is returned. So
+// it never takes back a credit that the broker already has, which would cost a new connection. Only
+// a worker that settles nothing for a whole horizon loses all at once. It is safe for concurrent use.
+type ahead struct {
+	slots     int
+	rateLimit float64
+	credits   *Credits
+	settling  *slots
+	// expired is called when all extra credits are taken back.
+	expired func()
+
+	mu      sync.Mutex
+	extra   int
+	watched bool        // a call of expire is scheduled
+	settled []time.Time // when the latest messages were settled, oldest first
+	// running and roundTrip are how long a message typically holds a slot and a settlement token.
+	running   time.Duration
+	roundTrip time.Duration
+	// size follows the largest bodies at once, and smaller ones gradually.
+	size int64
+}
+
+// snapshot returns the credits in use and the extra credits at one instant.
+func (a *ahead) snapshot() (used, extra int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.credits.InUse(), a.extra
+}
+
+// arrived records the size of a message's body.
+func (a *ahead) arrived(size int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.size = max(size, a.size-a.size/64)
+}
+
+// free returns a message's credit, and gives it up if there are too many.
+func (a *ahead) free() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	if a.extra > a.wantedLocked() {
+		a.setLocked(a.extra - 1)
+	}
+	a.credits.Free()
+}
+
+// finished records a settled message, and adds a credit if there are too few.
+func (a *ahead) finished(running, settling time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	a.running = blend(a.running, running)
+	a.roundTrip = blend(a.roundTrip, settling)
+	a.settled = append(a.settled, time.Now())
+	if len(a.settled) > (maxAheadPerSlot+1)*a.slots {
+		a.settled = a.settled[1:]
+	}
+
+	if a.extra >= a.wantedLocked() {
+		return
+	}
+
+	a.setLocked(a.extra + 1)
+	if !a.watched {
+		a.watched = true
+		time.AfterFunc(aheadHorizon, a.expire)
+	}
+}
+
+// wantedLocked returns how many extra credits the current rate needs.
+func (a *ahead) wantedLocked() int {
+	cover := min(aheadRoundTrips*a.roundTrip, aheadHorizon)
+	since := time.Now().Add(-a.running - cover)
+	for len(a.settled) > 1 && a.settled[0].Before(since) {
+		a.settled = a.settled[1:]
+	}
+
+	// Every message within one cycle of a credit needs its own. While the slots suffice for that,
+	// as under light load, nothing is received ahead.
+	wanted := len(a.settled) - a.slots
+
+	// Slow runs that happen to end together are no sign of a high rate.
+	wanted = min(wanted, int(float64(a.slots)*cover.Seconds()/max(a.running, time.Microsecond).Seconds()))
+	if a.rateLimit > 0 {
+		wanted = min(wanted, int(a.rateLimit*cover.Seconds())-a.slots) // those in the slots already wait
+	}
+	return max(min(wanted, int(maxAheadBytes/max(a.size, 1))), 0)
+}
+
+func (a *ahead) setLocked(extra int) {
+	a.extra = extra
+	a.settling.resize(a.slots + extra) // as many messages leave per round trip as arrive
+}
+
+// expire takes back the extra credits if no message was settled for a horizon.
+func (a *ahead) expire() {
+	a.mu.Lock()
+	left := aheadHorizon - time.Since(a.settled[len(a.settled)-1])
+	had := a.extra > 0
+	a.watched = had && left > 0
+	if a.watched {
+		time.AfterFunc(left, a.expire)
+		a.mu.Unlock()
+		return
+	}
+
+	a.setLocked(0)
+	a.mu.Unlock()
+	if had {
+		a.expired()
+	}
+}
+
+// blend returns a moving average with one more sample.
+func blend(average, sample time.Duration) time.Duration {
+	if average == 0 {
+		return sample
+	}
+	return average + (sample-average)/8
+}

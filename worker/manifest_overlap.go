@@ -22,6 +22,8 @@ type manifestView struct {
 	// this source's records to where its commits do not collide with it.
 	embeddedRecords bool
 	movedRecords    bool
+	// separated covers the messages that may repeat one whose record is only embedded.
+	separated overlap
 }
 
 // An overlap locates records under replaced settings, for messages enqueued up to until.
@@ -51,6 +53,10 @@ func (g *manifestGuard) viewOf(current manifest.Generation, history manifest.Log
 	}
 
 	view := &manifestView{admitter: admitter, programs: history.Programs()}
+	if at := history.SeparatedAt(); !at.IsZero() {
+		view.separated.until = at.Add(manifest.DefaultOverlap)
+	}
+
 	for _, o := range history.Overlaps() {
 		previous, err := g.admitterFor(o.Identity)
 		if err != nil && time.Now().Before(o.Until) {
@@ -81,6 +87,13 @@ func (g *manifestGuard) admitter() *admission.Admitter { return g.view.Load().ad
 // it.
 func (t *transaction) mayMissRecord() bool {
 	return len(t.earlier) > 0 || t.pipeline.manifest.view.Load().movedRecords
+}
+
+// mayRepeatEmbedded reports whether m may have been committed before separate inbox records were
+// turned on. Neither a claim nor a commit without documents would collide with its record.
+func (g *manifestGuard) mayRepeatEmbedded(m *azservicebus.ReceivedMessage) bool {
+	o := g.view.Load().separated
+	return !o.until.IsZero() && o.covers(m)
 }
 
 // An earlierLocation is where replaced settings would have stored a message's record.

@@ -30,6 +30,8 @@ type transaction struct {
 	home earlierLocation
 	// earlier is not empty during a manifest migration's overlap period.
 	earlier []earlierLocation
+	// mayRepeat is true if the message is looked up like a redelivery.
+	mayRepeat bool
 	// stranded is true if a preview has relocated the transaction to where no handler may run.
 	stranded bool
 	path     route
@@ -77,12 +79,13 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	}
 
 	*t = transaction{
-		pipeline: p,
-		handler:  h,
-		admitted: true,
-		message:  message,
-		home:     earlierLocation{key: message.Key, partition: message.Partition},
-		earlier:  p.manifest.earlierLocations(m),
+		pipeline:  p,
+		handler:   h,
+		admitted:  true,
+		message:   message,
+		home:      earlierLocation{key: message.Key, partition: message.Partition},
+		earlier:   p.manifest.earlierLocations(m),
+		mayRepeat: m.DeliveryCount > 1 || p.manifest.mayRepeatEmbedded(m),
 		commit: Commit{
 			Key:            message.Key,
 			DocumentID:     message.DocumentID,

@@ -23,7 +23,7 @@ func (t *transaction) lookFirst(ctx context.Context, g consumer.Gate) *result {
 	// inbox record would not collide with a claim.
 	var res *result
 	switch {
-	case first && (t.alwaysLooks() || t.message.DeliveryCount > 1):
+	case first && (t.alwaysLooks() || t.mayRepeat):
 		res = t.withStore(ctx, g, t.lookUp)
 	case recheck && !t.mustHold() && !t.stage.prepared():
 		res = t.withStore(ctx, g, t.lookForCommit)

@@ -169,3 +169,24 @@ func TestCreate_StaysOneRequest(t *testing.T) {
 		require.Equal(b, 1, b.process("1", order).Calls)
 	})
 }
+
+func TestInboxRecords_RepeatOfAnEmbeddedRecordIsADuplicate(t *testing.T) {
+	t.Parallel()
+
+	for _, claim := range []worker.ClaimConfig{{}, {Lease: lease}} {
+		for _, h := range []worker.HandlerFunc{booking(10), implying("a", setBalance("a", 10))} {
+			withEmbeddedRecords(t, func(b *bank) {
+				b.config.Program = "bank"
+				b.config.Manifest.Source = "orders"
+				b.work(order, "1")
+
+				b.options.InboxRecords = true
+				b.config.Claim = claim
+				b.work(b.charging(h), "1")
+
+				b.requireCharges(0)
+				require.Nil(b, b.stored("a"))
+			})
+		}
+	}
+}

@@ -3,6 +3,7 @@ package manifest
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // An Exposure is a source that embeds its inbox records in documents, and another that changes
@@ -49,4 +50,15 @@ func (l Log) MayOverwriteRecords(g Generation) bool {
 // commits do not collide with those.
 func (l Log) MayHaveMovedRecords(g Generation) bool {
 	return g.embeds() && slices.ContainsFunc(l, func(other Generation) bool { return other.Changes })
+}
+
+// SeparatedAt returns when a source with this history last turned separate inbox records on. It is
+// zero if they are off, or always were on.
+func (l Log) SeparatedAt() time.Time {
+	for i := len(l) - 1; i > 0 && l[i].InboxRecords; i-- {
+		if !l[i-1].InboxRecords {
+			return l[i].At
+		}
+	}
+	return time.Time{}
 }

@@ -37,6 +37,9 @@ type Generation struct {
 	OverlapUntil time.Time `json:"overlapUntil,omitzero"`
 }
 
+// DefaultOverlap is how long senders are assumed to repeat a message.
+const DefaultOverlap = 14 * 24 * time.Hour
+
 // Identity holds the settings that decide whether two messages are the same.
 type Identity struct {
 	Program   string `json:"program"`

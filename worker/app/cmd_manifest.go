@@ -78,7 +78,7 @@ func writeManifest(out io.Writer, log manifest.Log) error {
 func newManifestMigrate(sys system) *cobra.Command {
 	var signature deadletter.Command
 	var execute bool
-	migration := worker.Migration{Overlap: 14 * 24 * time.Hour}
+	migration := worker.Migration{Overlap: manifest.DefaultOverlap}
 
 	c := &cobra.Command{
 		Use:   "migrate",

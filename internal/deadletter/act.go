@@ -32,7 +32,8 @@ func (a *attempt) setResult(r Result, detail string) bool {
 	return r.Removed() || r == Freed
 }
 
-// actTimeout limits the work on one message.
+// actTimeout limits the work on one message, except in the pipeline. That limits each handler run
+// and store call by the worker's own timeouts, which may be longer.
 const actTimeout = 2 * time.Minute
 
 // act runs a step on a locked message to completion, even if ctx is cancelled.
@@ -188,7 +189,7 @@ func (a *attempt) effect(ctx context.Context) bool {
 
 // reprocess runs the worker's pipeline on a message.
 func (a *attempt) reprocess(ctx context.Context, l *DeadLetter) bool {
-	result := a.pipeline.Process(ctx, l.Received())
+	result := a.pipeline.Process(context.WithoutCancel(ctx), l.Received())
 	a.entry.HandlerRejected = result.Cause == worker.CauseRejected
 	a.out.RetryAfter = result.RetryAfter
 	unsent := ""

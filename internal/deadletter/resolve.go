@@ -85,7 +85,8 @@ func (a *attempt) resolvedStep() string {
 // resolve settles a claim. The pipeline rechecks that the claim has expired, and the step.
 func (a *attempt) resolve(ctx context.Context) bool {
 	found, step := a.Command.Choice.Resolution, a.resolvedStep()
-	result := a.pipeline.ResolveStep(ctx, a.item.DeadLetter.Received(), step, found.Done, found.Outcome)
+	m := a.item.DeadLetter.Received()
+	result := a.pipeline.ResolveStep(context.WithoutCancel(ctx), m, step, found.Done, found.Outcome)
 	a.out.RetryAfter = result.RetryAfter
 	cleared := !found.Done && result.Cause == 0 && result.Judgement == 0
 

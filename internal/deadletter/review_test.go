@@ -237,6 +237,26 @@ func TestExamine_WarnsBeyondRecordTTL(t *testing.T) {
 	})
 }
 
+func TestExamine_WarnsOfLateDuplicateOfExpiredRecord(t *testing.T) {
+	memory := func(s *deadletter.Settings) { s.KeyMemory = time.Hour }
+	inBubble(t, setup{settings: memory}, func(t *testing.T, w *fixture) {
+		w.apply("m1", `{"a":1}`)
+		time.Sleep(25 * time.Minute)
+		late := w.deadLetter("TTLExpiredException", message("m1", `{"a":1}`))
+		time.Sleep(30 * time.Minute)
+		w.deadLetter("TTLExpiredException", message("m1", `{"a":1}`))
+
+		time.Sleep(6 * time.Minute)
+		w.mem.Remove("m1")
+		items := w.list(deadletter.Filter{})
+		require.Equal(t, deadletter.KeyForgotten, items[0].Verdict.Kind)
+		require.Equal(t, deadletter.Refused, w.act(command(deadletter.Reprocess), late)[0].Result)
+
+		require.Equal(t, deadletter.NeverApplied, items[1].Verdict.Kind)
+		require.Contains(t, items[1].Verdict.Meaning(), "applied before 2000-01-01")
+	})
+}
+
 func TestBodyOf_TruncatesLargeBody(t *testing.T) {
 	inBubble(t,
 		setup{broker: func(o *servicebus.Options) { o.MaxMessageSize = 8 << 20 }}, func(t *testing.T, w *fixture) {

@@ -141,9 +141,9 @@ var rules = [...]rule{
 		kind:     KeyForgotten,
 		first:    Export,
 		editable: true,
-		meaning: "Nothing is stored under its key, but it may have been applied: its inbox " +
+		meaning: "Nothing is stored under its key, but it or an earlier copy may have been applied: the inbox " +
 			"record could have expired.",
-		repeatRisk: "This message is older than inbox records are kept. If it was applied, this " +
+		repeatRisk: "Its inbox record could have expired. If this message or an earlier copy was applied, this " +
 			"applies it a second time.",
 	},
 	{
@@ -287,7 +287,12 @@ func Kinds() []Kind {
 
 // Meaning explains the verdict in a sentence or two.
 func (v Verdict) Meaning() string {
-	return strings.TrimSpace(v.fill(v.rule().meaning, "") + " " + v.Doubt)
+	meaning := v.fill(v.rule().meaning, "")
+	if !v.forgottenBefore.IsZero() {
+		meaning += " A copy that was applied before " + formatTime(v.forgottenBefore) +
+			" would not show, because its inbox record has expired."
+	}
+	return strings.TrimSpace(meaning + " " + v.Doubt)
 }
 
 // First returns the recommended action.

@@ -161,7 +161,9 @@ type Verdict struct {
 	// RetryAfter is how long the store asked to wait.
 	RetryAfter time.Duration
 
-	terms terms.Terms
+	// forgottenBefore is the commit time of the oldest record that can still exist, for NeverApplied.
+	forgottenBefore time.Time
+	terms           terms.Terms
 }
 
 // Decide computes a message's verdict from a preview by the worker's pipeline. It is a pure
@@ -169,6 +171,9 @@ type Verdict struct {
 func Decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 	v := decide(l, r, s, now)
 	v.terms = s.Terms
+	if v.Kind == NeverApplied && s.KeyMemory > 0 {
+		v.forgottenBefore = now.Add(-s.KeyMemory)
+	}
 	return v
 }
 
@@ -258,10 +263,11 @@ func kindOf(r worker.Result) Kind {
 	return NeverApplied
 }
 
-// recordMayHaveExpired reports whether the message's inbox record could have expired. A commit is
-// never older than its message, so a younger message rules that out.
+// recordMayHaveExpired reports whether the record of the message, or of the original that it
+// repeats, could have expired. The original's age is unknown, so half of the retention is set aside
+// for the time between the two.
 func recordMayHaveExpired(l *DeadLetter, s Settings, now time.Time) bool {
-	return s.KeyMemory > 0 && (l.EnqueuedAt.IsZero() || now.Sub(l.EnqueuedAt) >= s.KeyMemory)
+	return s.KeyMemory > 0 && (l.EnqueuedAt.IsZero() || now.Sub(l.EnqueuedAt) >= s.KeyMemory/2)
 }
 
 // storedWhenDeadLettered reports whether an existing document caused the dead letter.

@@ -121,11 +121,12 @@ func TestDecide_Kinds(t *testing.T) {
 			Err:      context.Canceled,
 		}, hour, deadletter.Undecided},
 		{"empty result", messageOf(noon, nil), worker.Result{}, hour, deadletter.Undecided},
-		{"nothing is stored", messageOf(noon.Add(-59*time.Minute), nil), nothing, hour, deadletter.NeverApplied},
+		{"nothing is stored", messageOf(noon.Add(-29*time.Minute), nil), nothing, hour, deadletter.NeverApplied},
 		{
 			"no record, and records never expire", messageOf(noon.Add(-9999*time.Hour), nil), nothing,
 			deadletter.Settings{}, deadletter.NeverApplied,
 		},
+		{"its original's record", messageOf(noon.Add(-30*time.Minute), nil), nothing, hour, deadletter.KeyForgotten},
 		{"record may have expired", messageOf(noon.Add(-time.Hour), nil), nothing, hour, deadletter.KeyForgotten},
 		{"no record, unknown age", messageOf(time.Time{}, nil), nothing, hour, deadletter.KeyForgotten},
 		{

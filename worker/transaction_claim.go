@@ -294,6 +294,7 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 	switch inDoubt := l.ledger.State().InDoubt; {
 	case t.lease == nil:
 	case res.applied():
+		t.warnOfUnappliedSteps(ctx, res, calls.Steps)
 		t.claimCompleted()
 	case res.cause == CauseIgnored && res.reason == reason.UnknownType:
 		// The type has no handler, so an earlier attempt had nothing to call either.

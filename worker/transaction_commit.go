@@ -1,14 +1,17 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/worker/identity"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
+	"github.com/orderworker/orderworker/worker/internal/steps"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 	"github.com/orderworker/orderworker/worker/reason"
 )
@@ -114,6 +117,27 @@ func (t *transaction) writeFailed(ctx context.Context, err error) *result {
 		return conditionFailed(t.run.change(moved.Document))
 	}
 	return t.storeFailed(ctx, err)
+}
+
+// warnOfUnappliedSteps reports a commit that has stored a run's steps without its effects. The store
+// decided that after the run, so the handler could not compensate for the calls.
+func (t *transaction) warnOfUnappliedSteps(ctx context.Context, res *result, made []steps.Step) {
+	ignoredByStore := t.commit.Ignored != "" && t.run.effects.ignored == ""
+	if len(made) == 0 || res.judgement != Stale && !ignoredByStore {
+		return
+	}
+
+	names := make([]string, len(made))
+	for i, step := range made {
+		names[i] = step.Name
+	}
+
+	t.pipeline.config.Logger.LogAttrs(ctx, slog.LevelWarn, "effects were not applied after an external call",
+		slog.String("message_id", t.message.MessageID),
+		slog.String("reason", cmp.Or(t.commit.Ignored, "stale")),
+		slog.Any("steps", names),
+		slog.String("fix", "The get command shows the results of the calls. To compensate in the handler, read the "+
+			"document instead of using SetVersion or OrIgnore, and call worker.OnceResult; see docs/claims.md."))
 }
 
 // conditionFailed returns the result that the handler chose for a false condition.

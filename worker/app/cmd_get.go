@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -245,6 +246,8 @@ type getOutput struct {
 	Fingerprint    *fingerprint.Fingerprint `json:"fingerprint,omitempty"`
 	Outcome        json.RawMessage          `json:"outcome,omitempty"`
 	Stale          bool                     `json:"stale,omitempty"`
+	Ignored        string                   `json:"ignored,omitempty"`
+	Steps          []getStep                `json:"steps,omitempty"`
 	Claim          string                   `json:"claim,omitempty"`
 	Unknown        string                   `json:"unknown,omitempty"`
 	Missing        []string                 `json:"missing,omitempty"`
@@ -253,6 +256,12 @@ type getOutput struct {
 	BodyBase64     []byte                   `json:"bodyBase64,omitempty"`
 	*driver.Cost
 	deadletter.Trace
+}
+
+// A getStep is a recorded call of [worker.Once]. One without a result is in doubt.
+type getStep struct {
+	Name   string          `json:"name"`
+	Result json.RawMessage `json:"result,omitempty"`
 }
 
 func newGetOutput(id string, i driver.Inspection) getOutput {
@@ -269,11 +278,18 @@ func newGetOutput(id string, i driver.Inspection) getOutput {
 		Fingerprint:    r.Fingerprint,
 		Outcome:        r.Outcome,
 		Stale:          r.Stale,
+		Ignored:        r.Ignored,
 		Unknown:        r.Unknown,
 		Missing:        r.MissingParts,
 		Claim:          claimText(r.Claim),
 		Documents:      i.Documents,
 		Cost:           i.Cost,
+	}
+
+	for _, step := range r.Steps {
+		if step.Name != "" {
+			s.Steps = append(s.Steps, getStep{step.Name, step.Result})
+		}
 	}
 
 	if utf8.Valid(i.Body) {
@@ -300,6 +316,11 @@ func (s getOutput) table(out io.Writer, t terms.Terms) error {
 		cost = fmt.Sprintf("%d request(s), %.2f request units", s.Calls, s.Charge)
 	}
 
+	var steps []string
+	for _, step := range s.Steps {
+		steps = append(steps, step.Name+": "+cmp.Or(string(step.Result), "in doubt"))
+	}
+
 	writeFields(out, [][2]string{
 		{t.Fill("[[document id]]"), s.DocumentID},
 		{"key", s.Key},
@@ -311,6 +332,8 @@ func (s getOutput) table(out io.Writer, t terms.Terms) error {
 		{"hash", hash},
 		{"outcome", string(s.Outcome)},
 		{"stale", stale},
+		{"ignored", s.Ignored},
+		{"steps", strings.Join(steps, ", ")},
 		{"claim", s.Claim},
 		{"unknown format", s.Unknown},
 		{"missing", strings.Join(s.Missing, ", ")},

@@ -2,12 +2,15 @@ package app
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/testenv"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
 )
 
 func TestGet_ShowsStoredDocuments(t *testing.T) {
@@ -52,6 +55,22 @@ func TestGet_ShowsStoredDocuments(t *testing.T) {
 	_, stdout, _ = execute(t, environ, "", "get", "1042", "-o", "json")
 	require.NoError(t, json.Unmarshal([]byte(stdout), &s))
 	require.Equal(t, []string{"line-1"}, s.Missing)
+}
+
+func TestGet_ShowsSteps(t *testing.T) {
+	t.Parallel()
+	s := newGetOutput("1", driver.Inspection{Record: worker.Record{
+		Ignored: "Moved",
+		Steps:   []worker.Step{{Name: "charge", Result: []byte(`"ch_1"`)}, {Name: "ship"}},
+	}})
+
+	var table strings.Builder
+	require.NoError(t, s.table(&table, nil))
+	require.Regexp(t, `ignored +Moved\nsteps +charge: "ch_1", ship: in doubt\n`, table.String())
+
+	encoded, err := json.Marshal(s)
+	require.NoError(t, err)
+	require.Contains(t, string(encoded), `"steps":[{"name":"charge","result":"ch_1"},{"name":"ship"}]`)
 }
 
 func TestGet_UsesConsumerAndKind(t *testing.T) {

@@ -162,7 +162,9 @@ func (t *transaction) passWithRetries(ctx context.Context, g consumer.Gate) {
 	for try := 0; ; try++ {
 		t.pass(ctx, g)
 
-		again := t.result.cause == CauseStateMoved || t.result.cause == CauseUnavailable && t.mustHold()
+		cause := t.result.cause
+		locked := cause == CauseInProgress && t.stage.prepared() // see [ErrLocked]
+		again := cause == CauseStateMoved || (cause == CauseUnavailable || locked) && t.mustHold()
 		if !again || time.Now().After(deadline) || !backoff.Sleep(ctx, pause.Wait(try)) {
 			return
 		}

@@ -203,3 +203,25 @@ func TestCommitter_RepeatGetsTheFirstResponse(t *testing.T) {
 		}
 	})
 }
+
+func TestCommitter_ClaimedResultOutlivesLockTimeout(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		store := storetest.NewFaulty(storetest.NewMem())
+		committer := ticketCommitter(t, worker.Config{Claim: worker.ClaimConfig{Lease: time.Minute}}, store)
+		store.Down(worker.ErrLocked)
+		time.AfterFunc(10*time.Second, store.Up)
+
+		charges := 0
+		charge := worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
+			charges++
+			return worker.Effects{Outcome: []byte(`"charged"`)}, nil
+		})
+
+		got, err := committer.Commit(t.Context(), ticketRequest("k"), charge)
+		require.NoError(t, err)
+		require.Equal(t, worker.Response{Outcome: []byte(`"charged"`)}, got)
+		require.Equal(t, 1, charges)
+	})
+}

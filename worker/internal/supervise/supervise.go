@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"sync"
 	"time"
 )
 
@@ -130,12 +131,15 @@ func Do(ctx context.Context, p *Pool, grace time.Duration, f func(context.Contex
 // grow each time. It has no size limit and is safe for concurrent use. A nil *Pool starts a
 // goroutine for each function.
 type Pool struct {
-	work   chan func() // idle goroutines receive from it
-	closed chan struct{}
+	mu sync.Mutex
+	// idle holds the channel on which each idle goroutine waits. The last is used first, because its
+	// stack is still in the processor's cache, and the collector can shrink the stacks of the others.
+	idle   []chan func()
+	closed bool
 }
 
 // NewPool returns an empty pool.
-func NewPool() *Pool { return &Pool{work: make(chan func()), closed: make(chan struct{})} }
+func NewPool() *Pool { return &Pool{} }
 
 // Go runs f on a separate goroutine immediately.
 func (p *Pool) Go(f func()) {
@@ -144,23 +148,57 @@ func (p *Pool) Go(f func()) {
 		return
 	}
 
-	select {
-	case p.work <- f:
-	default:
-		go p.serve(f)
+	if work := p.take(); work != nil {
+		work <- f
+		return
 	}
+	go p.serve(f)
 }
 
 func (p *Pool) serve(f func()) {
-	for {
+	work := make(chan func(), 1) // buffered, so that Go never waits
+	for f != nil {
 		f()
-		select {
-		case f = <-p.work:
-		case <-p.closed:
+		if !p.put(work) {
 			return
 		}
+		f = <-work
 	}
 }
 
+// take returns the channel of an idle goroutine, or nil.
+func (p *Pool) take() chan func() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if len(p.idle) == 0 {
+		return nil
+	}
+
+	work := p.idle[len(p.idle)-1]
+	p.idle = p.idle[:len(p.idle)-1]
+	return work
+}
+
+// put marks a goroutine as idle. It returns false if the pool is closed.
+func (p *Pool) put(work chan func()) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if !p.closed {
+		p.idle = append(p.idle, work)
+	}
+	return !p.closed
+}
+
 // Close stops the idle goroutines. Busy ones stop when their function returns.
-func (p *Pool) Close() { close(p.closed) }
+func (p *Pool) Close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	for _, work := range p.idle {
+		close(work)
+	}
+	p.idle = nil
+	p.closed = true
+}

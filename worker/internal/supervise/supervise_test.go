@@ -52,3 +52,23 @@ func TestCall_ReturnsResultOrPanic(t *testing.T) {
 	}, nil)
 	require.ErrorContains(t, err, "Goexit")
 }
+
+// The bubble fails if a goroutine outlives the pool.
+func TestPool_ReusesGoroutinesUntilClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPool()
+		for range 2 {
+			for range 3 {
+				p.Go(func() { time.Sleep(time.Second) })
+			}
+			time.Sleep(2 * time.Second)
+		}
+
+		synctest.Wait()
+		require.Len(t, p.idle, 3)
+
+		p.Go(func() { time.Sleep(time.Second) })
+		p.Close()
+		time.Sleep(2 * time.Second)
+	})
+}

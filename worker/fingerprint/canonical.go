@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -107,6 +108,27 @@ type canonicaliser struct {
 	duplicateEnd  int
 }
 
+// canonicalisers reuses the buffers of canonicalisers, which every message needs twice.
+var canonicalisers = sync.Pool{New: func() any { return new(canonicaliser) }}
+
+// maxReusedBody keeps the buffers of large bodies out of the pool.
+const maxReusedBody = 16 << 10
+
+// newCanonicaliser returns a canonicaliser for body. Releasing it is optional.
+func newCanonicaliser(body []byte) *canonicaliser {
+	c, _ := canonicalisers.Get().(*canonicaliser) // the only type in the pool
+	c.text = body
+	return c
+}
+
+// release ends the use of c and of its output.
+func (c *canonicaliser) release() {
+	if len(c.text) <= maxReusedBody {
+		*c = canonicaliser{out: c.out[:0], members: c.members[:0], names: c.names[:0], scratch: c.scratch[:0]}
+		canonicalisers.Put(c)
+	}
+}
+
 // member locates a member of an open object: its name in names, and its encoding, including the
 // leading comma, in out. An ignored member has an empty encoding.
 type member struct{ name, nameEnd, start, end int32 }
@@ -128,7 +150,7 @@ func (c *canonicaliser) run(sel *selection, depth int) error {
 	depth = min(cmp.Or(depth, MaxDepth), MaxDepth)
 	if jsontext.Value(c.text).IsValid(jsontext.AllowDuplicateNames(true)) {
 		if !c.validateOnly {
-			c.out = make([]byte, 0, len(c.text)+len(c.text)/8+16)
+			c.out = slices.Grow(c.out, len(c.text)+len(c.text)/8+16)
 		}
 		c.write(sel, depth, 0)
 		if !c.overLimit && c.duplicateEnd == 0 {

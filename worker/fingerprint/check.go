@@ -60,7 +60,10 @@ func truncatePath[Path ~string | ~[]byte](path Path) string {
 // syntax, member names, nesting or numbers. depth limits the nesting of objects and arrays; zero
 // means [MaxDepth].
 func Check(body []byte, depth int) error {
-	c := canonicaliser{reader: reader{text: body}, validateOnly: true}
+	c := newCanonicaliser(body)
+	defer c.release()
+
+	c.validateOnly = true
 	return c.run(nil, depth)
 }
 

@@ -39,8 +39,8 @@ func Compare(stored, arrived []byte, r Parameters, limit int) []Difference {
 		return whole
 	}
 
-	a, _, errA := h.canonical(stored, 0)
-	b, _, errB := h.canonical(arrived, 0)
+	a, _, errA := h.canonical(newCanonicaliser(stored), 0)
+	b, _, errB := h.canonical(newCanonicaliser(arrived), 0)
 	if errA != nil || errB != nil {
 		return whole
 	}

@@ -28,7 +28,10 @@ const MaxExactBytes = 2 << 20
 // error is a [*Problem], with reason TooLarge if the result exceeds [MaxExactBytes]. Time and
 // memory are linear in the body size.
 func Inexact(body []byte, depth int) ([]Exact, error) {
-	c := canonicaliser{reader: reader{text: body}, validateOnly: true}
+	c := newCanonicaliser(body)
+	defer c.release()
+
+	c.validateOnly = true
 	rounded := false
 	c.visit = func(_ *selection, number []byte) { rounded = rounded || !survivesDouble(number) }
 	if err := c.run(nil, depth); err != nil || !rounded {
@@ -72,7 +75,10 @@ func Restore(body []byte, exact []Exact) ([]byte, error) {
 
 	var out []byte
 	copied := 0
-	c := canonicaliser{reader: reader{text: body}, validateOnly: true}
+	c := newCanonicaliser(body)
+	defer c.release()
+
+	c.validateOnly = true
 	c.visit = func(at *selection, number []byte) {
 		if at == nil || !roundsTo(at.original, number) {
 			return

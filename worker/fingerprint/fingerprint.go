@@ -81,7 +81,10 @@ func NewHasher(r Parameters) (*Hasher, error) {
 
 // Compute checks a body like [Check] and hashes it. With the form "bytes" nothing is checked.
 func (h *Hasher) Compute(body []byte, depth int) (Fingerprint, error) {
-	text, leaves, err := h.canonical(body, depth)
+	c := newCanonicaliser(body)
+	defer c.release()
+
+	text, leaves, err := h.canonical(c, depth)
 	if err != nil {
 		return Fingerprint{}, err
 	}
@@ -104,18 +107,17 @@ func Canonical(body []byte, r Parameters) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, _, err := h.canonical(body, 0)
+	text, _, err := h.canonical(newCanonicaliser(body), 0)
 	return text, err
 }
 
-// canonical validates body and returns the bytes to hash, with the number of scalars and empty
-// containers that they include.
-func (h *Hasher) canonical(body []byte, depth int) (text []byte, leaves int, err error) {
+// canonical validates the body of c and returns the bytes to hash, with the number of scalars and
+// empty containers that they include.
+func (h *Hasher) canonical(c *canonicaliser, depth int) (text []byte, leaves int, err error) {
 	if h.parameters.Form == FormBytes {
-		return body, 1, nil
+		return c.text, 1, nil
 	}
 
-	c := canonicaliser{reader: reader{text: body}}
 	if err := c.run(h.sel, depth); err != nil {
 		return nil, 0, err
 	}

@@ -2,6 +2,7 @@ package body
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -57,6 +58,10 @@ func sniffFormat(data []byte) string {
 // wideEncoding detects UTF-16 and UTF-32 by a byte order mark or a zero-padded ASCII character. The
 // latter is valid UTF-8, so validation alone would miss it.
 func wideEncoding(text []byte) string {
+	if !slices.ContainsFunc(text[:min(4, len(text))], func(c byte) bool { return c == 0 || c >= 0xFE }) {
+		return "" // the common case
+	}
+
 	prefix := ""
 	for _, c := range text[:min(4, len(text))] {
 		switch {

@@ -276,7 +276,7 @@ func (w writeResult) failedOnChange() bool {
 // batch costs twice the CPU. Other deletes stay in a batch: outside one, a proxy's 404 would look
 // like success.
 func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult {
-	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+	ctx, cancel := limitOperation(ctx)
 	defer cancel()
 
 	var w writeResult

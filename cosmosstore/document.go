@@ -72,8 +72,17 @@ func exactTexts(exact []fingerprint.Exact) map[string]string {
 
 // encoded returns v as JSON. Callers pass only values that cannot fail to marshal.
 func encoded(v any) []byte {
+	if s, ok := v.(string); ok && !strings.ContainsFunc(s, mayBeEscaped) { // most ids and types
+		return append(append(append(make([]byte, 0, len(s)+2), '"'), s...), '"')
+	}
+
 	text, _ := json.Marshal(v)
 	return text
+}
+
+// mayBeEscaped reports whether encoding/json might write r as anything but itself.
+func mayBeEscaped(r rune) bool {
+	return r < ' ' || r > '~' || r == '"' || r == '\\' || r == '<' || r == '>' || r == '&'
 }
 
 // timeText formats t as RFC 3339 in UTC. It returns "" if t is zero or out of range.

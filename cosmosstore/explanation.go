@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"sync"
 
 	azruntime "github.com/Azure/azure-sdk-for-go/sdk/azcore/runtime"
 )
@@ -33,31 +34,31 @@ const (
 // explanations match the service messages that identify a cause. Only the match is quoted, because
 // the rest of the body may contain message IDs.
 var explanations = []struct {
-	pattern *regexp.Regexp
+	pattern func() *regexp.Regexp
 	fix     string
 }{
 	{
-		regexp.MustCompile(
+		lazyRegexp(
 			`Request originated from (IP [0-9A-Fa-f.:]+|[A-Za-z ]{1,40}) through [A-Za-z ]{1,40}\. ` +
 				`This is blocked by your Cosmos DB account firewall settings`,
 		),
 		fixFirewall,
 	},
 	{
-		regexp.MustCompile(
+		lazyRegexp(
 			`Request is blocked\. Please check your authorization token and Cosmos DB account firewall settings`,
 		),
 		fixBlocked,
 	},
 	{
-		regexp.MustCompile(
+		lazyRegexp(
 			`(principal \[[0-9A-Fa-f-]{1,40}\] )?does not have (the )?required RBAC permissions ` +
 				`to perform action \[[A-Za-z./]{1,120}\]`,
 		),
 		fixRole,
 	},
 	{
-		regexp.MustCompile(
+		lazyRegexp(
 			`authorization token is not valid at the current time` +
 				`(\. Please create another token and retry \(token start time: [A-Za-z0-9,: ]{1,40}, ` +
 				`token expiry time: [A-Za-z0-9,: ]{1,40}, current server time: [A-Za-z0-9,: ]{1,40}\))?`,
@@ -65,12 +66,18 @@ var explanations = []struct {
 		fixClock,
 	},
 	{
-		regexp.MustCompile(`(?i)(AAD|authorization|access) token (is|has|was) [a-z ]{0,40}(expired|not yet valid)`),
+		lazyRegexp(`(?i)(AAD|authorization|access) token (is|has|was) [a-z ]{0,40}(expired|not yet valid)`),
 		fixClock,
 	},
-	{regexp.MustCompile(`Local Authorization is disabled\. Use an AAD token to authorize all requests`), fixLocalAuth},
-	{regexp.MustCompile(`cannot be authorized by AAD token in data plane`), fixDataOnly},
-	{regexp.MustCompile(`The input authorization token can't serve the request`), fixKey},
+	{lazyRegexp(`Local Authorization is disabled\. Use an AAD token to authorize all requests`), fixLocalAuth},
+	{lazyRegexp(`cannot be authorized by AAD token in data plane`), fixDataOnly},
+	{lazyRegexp(`The input authorization token can't serve the request`), fixKey},
+}
+
+// lazyRegexp compiles a pattern when it is first used. Bounded repetitions compile to large
+// programs, which a healthy worker never needs.
+func lazyRegexp(pattern string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
 }
 
 // explain returns the first known explanation in the body of a 401 or 403.
@@ -95,7 +102,7 @@ func explain(r *http.Response) explanation {
 
 	text = strings.ReplaceAll(text, `\/`, "/") // the message may itself be JSON
 	for _, e := range explanations {
-		if excerpt := e.pattern.FindString(text); excerpt != "" {
+		if excerpt := e.pattern().FindString(text); excerpt != "" {
 			return explanation{excerpt, e.fix}
 		}
 	}

@@ -34,3 +34,17 @@ func FuzzDocument_MatchesEncodingJSON(f *testing.F) {
 		}
 	})
 }
+
+func FuzzEncoded_StringMatchesEncodingJSON(f *testing.F) {
+	for c := range 256 {
+		f.Add("a" + string([]byte{byte(c)}))
+	}
+	f.Add("")
+	f.Add("é\u2028")
+
+	f.Fuzz(func(t *testing.T, s string) {
+		want, err := json.Marshal(s)
+		require.NoError(t, err)
+		require.Equal(t, string(want), string(encoded(s)))
+	})
+}

@@ -31,7 +31,7 @@ func readResultOf(r result, id string, body []byte) readResult {
 
 // read sends a point read, which any replica may serve.
 func (l lookup) read(ctx context.Context, id string) readResult {
-	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+	ctx, cancel := limitOperation(ctx)
 	defer cancel()
 	opts := &azcosmos.ItemOptions{}
 	if l.token != "" {
@@ -49,7 +49,7 @@ func (l lookup) read(ctx context.Context, id string) readResult {
 // regardless of replica lag. As a POST, it also passes a proxy that breaks GETs. It costs slightly
 // more than a point read, so for a single document it is the last resort.
 func (l lookup) readBatch(ctx context.Context, ids []string) []readResult {
-	ctx, cancel := context.WithTimeout(withOperation(ctx, opRead), operationTimeout)
+	ctx, cancel := limitOperation(withOperation(ctx, opRead))
 	defer cancel()
 
 	b := l.conn.container.NewTransactionalBatch(l.conn.layout.partitionKey(l.partition))

@@ -63,6 +63,15 @@ func (s *Store) warn(ctx context.Context, message string, found ...Finding) {
 // operationTimeout bounds one operation, including the SDK's retries.
 const operationTimeout = 15 * time.Second
 
+// limitOperation applies operationTimeout. The worker's own deadline is usually earlier, and then
+// another context would only cost CPU time.
+func limitOperation(ctx context.Context) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= operationTimeout {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, operationTimeout)
+}
+
 // Open validates the options, reporting all errors together, and tries to reach the container
 // before ctx is done.
 //

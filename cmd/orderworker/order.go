@@ -3,7 +3,11 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/orderworker/orderworker/worker"
 )
@@ -29,14 +33,20 @@ func order(_ context.Context, m worker.Message) (worker.Effects, error) {
 var orderTypes = [...]string{"order", "line"}
 
 // orderLines returns the "lines" member if it is an array of objects. Any other value stays in the
-// order, uninterpreted. It decodes into a map because a struct field would also match "Lines".
+// order, uninterpreted. Unlike encoding/json, this decoder does not also match "Lines", and it
+// skips the other members quickly.
 func orderLines(body []byte) ([]json.RawMessage, error) {
-	var order map[string]json.RawMessage
-	if err := json.Unmarshal(body, &order); err != nil {
-		return nil, fmt.Errorf("decode order: %w", err)
+	var order struct {
+		Lines jsontext.Value `json:"lines"`
 	}
 
-	raw := order["lines"]
+	// Admission or the store rejects these two faults, with their own reason codes.
+	err := jsonv2.Unmarshal(body, &order, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	if err != nil {
+		return nil, errors.New("decode order: the body is not a JSON object")
+	}
+
+	raw := order.Lines
 	if len(raw) == 0 || raw[0] != '[' {
 		return nil, nil
 	}

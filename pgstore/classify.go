@@ -29,7 +29,6 @@ const (
 	codeReadOnly            = "25006"
 	codeInFailedTransaction = "25P02"
 	codeNoStatement         = "26000"
-	codeNoCursor            = "34000"
 	codeNoDatabase          = "3D000"
 	codeNoSchema            = "3F000"
 	codeDenied              = "42501"

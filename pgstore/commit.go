@@ -58,7 +58,7 @@ func (s *Store) commit(ctx context.Context, c worker.Commit, t *transaction) (wo
 			b.begin(ctx, pgx.ReadCommitted)
 		} else {
 			b.begin(ctx, s.opts.Isolation)
-			t.queuePrologue(&b.Batch)
+			t.lockPartition(&b.Batch)
 		}
 
 		b.Queue(s.qualify(writeRecord), row.args(replaced.ETag)...)
@@ -228,8 +228,6 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 		return errKeyTaken
 	case !handlers:
 		return s.failed(err)
-	case endedByHandler(pg):
-		return errEndedByHandler
 	}
 	return s.commitFailed(pg)
 }

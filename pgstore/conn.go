@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/orderworker/orderworker/worker"
 )
 
 // rollbackTimeout bounds a rollback. After it the connection is closed, which has the same effect.
@@ -21,6 +23,7 @@ var errUnreplicated = errors.New("the commit may not have reached the synchronou
 type conn struct {
 	*pgxpool.Conn
 
+	guard  *guard
 	events *serverEvents
 }
 
@@ -59,9 +62,18 @@ func (s *Store) acquire(ctx context.Context) (conn, error) {
 		return conn{}, s.failed(err)
 	}
 
+	guard, ok := c.Conn().PgConn().Conn().(*guard)
+	if !ok {
+		c.Release()
+		return conn{}, &worker.MisconfiguredError{
+			Cause: errors.New("pgstore: a BeforeConnect hook has replaced the store's AfterConnect hook"),
+			Fix:   "Make the new hook call the one that it finds.",
+		}
+	}
+
 	events := &serverEvents{}
 	c.Conn().PgConn().CustomData()[eventsKey] = events
-	return conn{Conn: c, events: events}, nil
+	return conn{Conn: c, guard: guard, events: events}, nil
 }
 
 // release rolls back any transaction, and returns the connection to the pool.

@@ -32,8 +32,9 @@ func Handler[T any](
 // which may also mean that the message is a duplicate.
 //
 // Do not use it inside a [worker.Once] step, which a rerun skips. The worker ends the
-// transaction: its Commit and Rollback methods only return an error. Savepoints
-// work, through Begin. Like any [pgx.Tx], it is not safe for concurrent use.
+// transaction: its Commit and Rollback methods only return an error, and a COMMIT or ROLLBACK
+// statement is not sent and fails the run. Savepoints work, through Begin. Like any [pgx.Tx], it
+// is not safe for concurrent use.
 func Tx(ctx context.Context, m worker.Message) (pgx.Tx, error) {
 	t, err := transactionOf(ctx, m)
 	if err != nil {

@@ -159,7 +159,7 @@ func TestHandler_ResultFollowsStateOfTransaction(t *testing.T) {
 	}
 
 	require.Zero(t, b.sent.count.Load())
-	require.Zero(t, b.store.Pool().Stat().AcquiredConns())
+	require.Eventually(t, func() bool { return b.store.Pool().Stat().AcquiredConns() == 0 }, patience, poll)
 }
 
 func TestQueue_FailureStoresNothing(t *testing.T) {

@@ -2,7 +2,6 @@ package pgstore
 
 import (
 	"context"
-	"errors"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,9 +16,6 @@ type handlerTx struct {
 	// noteStep is [transaction.noteStep].
 	noteStep func(context.Context)
 }
-
-var errWorkerEnds = errors.New("pgstore: the worker commits or rolls back the transaction. Return from the " +
-	"handler instead, or use Begin for a savepoint")
 
 func (t *handlerTx) borrow(ctx context.Context) (done func(), err error) {
 	t.noteStep(ctx)
@@ -53,7 +49,7 @@ func (t *handlerTx) Rollback(ctx context.Context) error { return t.endSavepoint(
 
 func (t *handlerTx) endSavepoint(ctx context.Context, end func(context.Context) error) error {
 	if !t.savepoint {
-		return errWorkerEnds
+		return errEndsTransaction
 	}
 
 	_, err := borrowing(ctx, t, func() (struct{}, error) { return struct{}{}, end(ctx) })
@@ -85,7 +81,7 @@ func (t *handlerTx) Query(ctx context.Context, sql string, args ...any) (pgx.Row
 	}
 
 	rows, err := t.tx.Query(ctx, sql, args...) //nolint:sqlclosecheck // the caller closes them
-	borrowed := &borrowedRows{Rows: rows, done: done}
+	borrowed := &borrowedRows{Rows: rows, session: t.session, done: done}
 	if err != nil {
 		borrowed.Close()
 	}
@@ -130,7 +126,16 @@ func failedBatch(err error) pgx.BatchResults { return pgx.FailedBatchResults(&pg
 type borrowedRows struct {
 	pgx.Rows
 
-	done func()
+	session *session
+	done    func()
+}
+
+// Conn is like [handlerTx.Conn].
+func (r *borrowedRows) Conn() *pgx.Conn {
+	if !r.session.expose() {
+		return nil
+	}
+	return r.Rows.Conn()
 }
 
 func (r *borrowedRows) Close() {
@@ -184,7 +189,7 @@ func (b borrowedBatch) Exec() (pgconn.CommandTag, error) {
 
 func (b borrowedBatch) Query() (pgx.Rows, error) {
 	rows, err := b.BatchResults.Query() //nolint:sqlclosecheck // the caller closes them
-	return &borrowedRows{Rows: rows, done: func() {}}, withholdValues(err)
+	return &borrowedRows{Rows: rows, session: b.session, done: func() {}}, withholdValues(err)
 }
 
 func (b borrowedBatch) QueryRow() pgx.Row {

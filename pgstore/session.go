@@ -3,7 +3,6 @@ package pgstore
 import (
 	"errors"
 	"fmt"
-	"net"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -16,9 +15,8 @@ import (
 // back to the pool, and makes sure that only one of them has it: a handler may leave rows open,
 // start goroutines, or ignore its timeout.
 type session struct {
-	conn   conn
-	socket net.Conn
-	tx     pgx.Tx
+	conn conn
+	tx   pgx.Tx
 	// closed is called once the connection is given up.
 	closed func()
 
@@ -42,7 +40,7 @@ const (
 )
 
 func newSession(c conn, closed func()) *session {
-	return &session{conn: c, socket: c.Conn.Conn().PgConn().Conn(), closed: closed}
+	return &session{conn: c, closed: closed}
 }
 
 // borrow lets the handler use the connection until it calls done, which may be called repeatedly.
@@ -55,8 +53,6 @@ func (s *session) borrow() (done func(), err error) {
 		return nil, errFinished
 	case s.busy > 0:
 		return nil, errors.New("pgstore: the transaction is busy: close the rows or batch of the previous statement first")
-	case s.conn.Conn.Conn().PgConn().TxStatus() == statusIdle: // further statements would commit on their own
-		return nil, errEndedByHandler
 	}
 
 	s.busy++
@@ -85,6 +81,7 @@ func (s *session) blameHandler(cause error) {
 // A connState is the condition in which a handler has left its connection.
 type connState struct {
 	busy, closed bool
+	refused      bool // by the guard
 	status       byte
 	failure      *pgconn.PgError
 	misuse       error
@@ -98,6 +95,7 @@ func (s *session) end() connState {
 	state := connState{
 		busy:    s.busy > 0,
 		closed:  s.owner == ownerNone,
+		refused: s.conn.guard.refused.Load(),
 		failure: s.conn.events.failure.Load(),
 		misuse:  s.misuse,
 	}
@@ -134,6 +132,8 @@ func (s *session) commit(send func(conn) error) error {
 		defer s.mu.Unlock()
 		s.busy--
 	}()
+
+	s.conn.guard.armed.Store(false)
 	return send(s.conn)
 }
 
@@ -151,10 +151,12 @@ func (s *session) close() {
 	defer s.closed()
 
 	if shared {
-		_ = s.socket.Close() // the server rolls back either way
+		_ = s.conn.guard.Close() // the server rolls back either way
 		s.conn.Hijack()
 		return
 	}
+
+	s.conn.guard.armed.Store(false)
 	s.conn.release()
 }
 
@@ -163,6 +165,8 @@ func (s *session) close() {
 func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 	pg := state.failure
 	switch {
+	case state.refused, state.status == statusIdle:
+		return errEndedByHandler
 	case state.closed && state.misuse != nil:
 		return fmt.Errorf("a batch could not be sent: %w", state.misuse)
 	case state.closed && pg != nil:
@@ -171,8 +175,6 @@ func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 		return &worker.UnavailableError{Cause: errors.New("pgstore: the connection was lost during the handler's run")}
 	case state.busy && err == nil:
 		return invalidEffects("returned while a statement was in progress. Close rows and batches, and scan each QueryRow")
-	case state.status == statusIdle:
-		return errEndedByHandler
 	case pg == nil:
 		return nil
 	case state.status != statusFailed && !state.busy && !hasCode(err, pg.Code):

@@ -62,6 +62,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if o.Configure != nil {
 		o.Configure(config)
 	}
+	installGuards(&config.ConnConfig.Config)
 
 	ctx = context.WithoutCancel(ctx)
 	pool, err := pgxpool.NewWithConfig(ctx, config)

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/orderworker/orderworker/internal/oncestep"
 	"github.com/orderworker/orderworker/worker"
-	"github.com/orderworker/orderworker/worker/reason"
 )
 
 // A transaction is the work of one run. It opens on the handler's first call of [Tx], with one batch
@@ -38,6 +36,7 @@ type transaction struct {
 
 	mu       sync.Mutex
 	queued   []*pgx.QueuedQuery
+	refused  bool // the handler has tried to queue a statement that ends the transaction
 	finished bool // the handler may no longer use it
 	// After an attempt to open, exactly one of these is set.
 	session  *session
@@ -65,31 +64,14 @@ const insertRecord = `INSERT INTO {schema}.inbox AS inbox ` + inboxColumns + ` V
 
 const updateRecord = `UPDATE {schema}.inbox SET ` + inboxColumns + ` = (` + inboxValues + `) WHERE id = $1`
 
-// A handler's own COMMIT would store the inbox record without the rest of the work, and its ROLLBACK
-// would drop the record. A held cursor prevents both: committing evaluates it, which fails, and only
-// the original transaction can close it.
-const (
-	sealName    = "orderworker_seal"
-	sealSetting = "only the worker may commit"
-	openSeal    = `DECLARE ` + sealName + ` CURSOR WITH HOLD FOR SELECT current_setting('` + sealSetting + `')`
-	closeSeal   = `CLOSE ` + sealName
-)
-
 var (
-	errEndedByHandler = &worker.UnstorableError{Reason: reason.InvalidEffects, Detail: "The handler ended its " +
-		"transaction with SQL, so the message is not committed. Statements that followed a ROLLBACK in the same " +
-		"call, or on the raw connection, were committed on their own: undo those. Then use savepoints in the " +
-		"handler, and reprocess this message."}
+	errEndedByHandler = invalidEffects("tried to end its transaction with a statement such as COMMIT or ROLLBACK, " +
+		"instead of returning or using a savepoint")
 	errInStep = invalidEffects("used its transaction inside a Once step. A rerun would skip the step and lose that " +
 		"SQL: return a result from the step, and run the SQL after it")
 	errDuplicate = errors.New("pgstore: the message's key has an inbox record")
 	errFinished  = fmt.Errorf("pgstore: the handler's run has ended: %w", pgx.ErrTxClosed)
 )
-
-// endedByHandler reports whether an error comes from the seal.
-func endedByHandler(pg *pgconn.PgError) bool {
-	return strings.Contains(pg.Message, sealSetting) || pg.Code == codeNoCursor && strings.Contains(pg.Message, sealName)
-}
 
 // open returns the handler's view of the transaction, which it opens on the first call.
 func (t *transaction) open(ctx context.Context) (pgx.Tx, error) {
@@ -151,6 +133,7 @@ func (t *transaction) connect(ctx context.Context) (*session, *worker.Record, er
 	session := newSession(c, t.leave)
 	taken, err := t.begin(ctx, session)
 	if err == nil && taken {
+		c.guard.armed.Store(true)
 		return session, nil, nil
 	}
 	defer session.close()
@@ -173,7 +156,7 @@ func (t *transaction) begin(ctx context.Context, session *session) (taken bool, 
 	b.BeginTx(pgx.TxOptions{IsoLevel: s.opts.Isolation})
 	b.Queue(`SELECT set_config('idle_in_transaction_session_timeout', $1, true), set_config('lock_timeout', $2, true)`,
 		milliseconds(time.Until(t.deadline)+idleMargin), milliseconds(t.lockTimeout(ctx)))
-	t.queuePrologue(&b)
+	t.lockPartition(&b)
 
 	taken = t.message.Claim != nil
 	if !taken {
@@ -202,13 +185,12 @@ func (t *transaction) lockTimeout(ctx context.Context) time.Duration {
 
 func (t *transaction) partitioned() bool { return t.message.PartitionKey() != t.message.DocumentID }
 
-// queuePrologue adds what precedes the inbox record and the handler's statements. Every transaction
-// locks the partition before the key, so two of them cannot deadlock on those.
-func (t *transaction) queuePrologue(b *pgx.Batch) {
+// lockPartition adds the lock of a declared partition. Every transaction takes it before the key, so
+// two of them cannot deadlock on those.
+func (t *transaction) lockPartition(b *pgx.Batch) {
 	if t.partitioned() {
 		b.Queue(`SELECT pg_advisory_xact_lock($1)`, lockKey(t.store.opts.Schema, t.message.Partition))
 	}
-	b.Queue(openSeal)
 }
 
 // lockKey returns the advisory lock of a name within a schema. Releases run side by side, so the
@@ -228,7 +210,6 @@ func (t *transaction) readExisting(ctx context.Context, c conn) (existing *worke
 		existing, err = scanRecord(id, row)
 		return err
 	})
-	b.Queue(closeSeal)
 	b.Queue("COMMIT")
 
 	err = c.confirmed(c.SendBatch(ctx, &b).Close())
@@ -254,6 +235,11 @@ func (t *transaction) queue(sql string, args []any) error {
 	if t.finished {
 		return errFinished
 	}
+	if endsTransaction(sql, false) { // pgx sends several statements in one text only without escapes
+		t.refused = true
+		return errEndsTransaction
+	}
+
 	t.queued = append(t.queued, &pgx.QueuedQuery{SQL: sql, Arguments: args})
 	return nil
 }
@@ -264,7 +250,6 @@ func (t *transaction) queueWork(b *commitBatch) {
 	for _, q := range t.queued {
 		b.Queue(q.SQL, q.Arguments...)
 	}
-	b.Queue(closeSeal)
 }
 
 // Finish implements [worker.Tx].
@@ -281,6 +266,9 @@ func (t *transaction) Finish(e worker.Effects, err error) worker.TxState {
 	}
 	if t.session != nil {
 		state.Err = t.store.judgeRun(t.session.end(), e, err)
+	}
+	if t.refused {
+		state.Err = errEndedByHandler
 	}
 	if t.inStep.Load() {
 		state.Err = errInStep

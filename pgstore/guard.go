@@ -1,0 +1,105 @@
+package pgstore
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"net"
+	"sync/atomic"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// A guard is the socket of a connection. While a handler has the connection, it refuses to send a
+// statement that would end the transaction. A COMMIT would store the inbox record without the rest
+// of the work, and after a ROLLBACK the next statements would commit without a record.
+//
+// The socket is the only place that every statement passes, including those on [pgx.Tx.Conn]. The
+// server cannot do this job: a read-only default would not follow a client through PgBouncer.
+type guard struct {
+	net.Conn
+
+	pg *pgconn.PgConn
+	// ending holds the names of the prepared statements that end a transaction.
+	ending map[string]bool
+
+	// armed is true while a handler has the connection.
+	armed atomic.Bool
+	// refused is true once a write has been refused. pgx then closes the connection.
+	refused atomic.Bool
+}
+
+var errEndsTransaction = errors.New("pgstore: only the worker may end the transaction. Return from the " +
+	"handler instead, or use a savepoint")
+
+// installGuards gives each connection of c a [guard].
+func installGuards(c *pgconn.Config) {
+	next := c.AfterConnect
+
+	// AfterNetConnect would be simpler, but a socket that is wrapped before authentication rules out
+	// SCRAM's channel binding.
+	c.AfterConnect = func(ctx context.Context, pg *pgconn.PgConn) error {
+		if err := pg.SyncConn(ctx); err != nil { // a background read would take the next response
+			return err
+		}
+
+		parts, err := pg.Hijack()
+		if err != nil {
+			return err
+		}
+
+		parts.Conn = &guard{Conn: parts.Conn, pg: pg, ending: map[string]bool{}}
+		guarded, err := pgconn.Construct(parts)
+		if err != nil {
+			return err
+		}
+
+		*pg = *guarded //nolint:govet // its mutex is unused so far, and pgx keeps the pointer
+		if next == nil {
+			return nil
+		}
+		return next(ctx, pg)
+	}
+}
+
+// Write sends all of p or nothing. pgx writes only whole messages:
+// https://www.postgresql.org/docs/current/protocol-message-formats.html.
+func (g *guard) Write(p []byte) (int, error) {
+	const header = 5 // the type, and the length without the type
+
+	for rest := p; len(rest) >= header; {
+		size := max(header, min(1+int64(binary.BigEndian.Uint32(rest[1:])), int64(len(rest))))
+		if g.ends(rest[0], rest[header:size]) && g.armed.Load() {
+			g.refused.Store(true)
+			return 0, errEndsTransaction
+		}
+		rest = rest[size:]
+	}
+	return g.Conn.Write(p)
+}
+
+// ends reports whether a message holds or names a statement that ends the transaction.
+func (g *guard) ends(kind byte, body []byte) bool {
+	const query, parse, bind = 'Q', 'P', 'B'
+	if kind != query && kind != parse && kind != bind {
+		return false
+	}
+
+	first, body, _ := bytes.Cut(body, []byte{0})
+	second, _, _ := bytes.Cut(body, []byte{0})
+	escapes := g.pg.ParameterStatus("standard_conforming_strings") == "off"
+
+	switch {
+	case kind == query:
+		return endsTransaction(string(first), escapes)
+	case kind == bind:
+		return g.ending[string(second)]
+	case endsTransaction(string(second), escapes):
+		g.ending[string(first)] = true
+		return true
+	}
+
+	delete(g.ending, string(first))
+	return false
+}

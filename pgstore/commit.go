@@ -6,12 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/internal/inboxwrite"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -26,20 +25,6 @@ const writeRecord = `WITH replaced AS (
 	INSERT INTO {schema}.inbox ` + inboxColumns + ` SELECT ` + inboxValues + `
 	WHERE NOT EXISTS (SELECT FROM replaced)`
 
-const (
-	// maxWrites bounds the batches of one call. The worker repeats a call that fails.
-	maxWrites = 5
-	// maxLostWrites bounds those among them that get no response.
-	maxLostWrites = 2
-)
-
-var (
-	errKeyTaken   = errors.New("pgstore: the key has an inbox record")
-	errKeyChanged = errors.New("pgstore: the inbox record kept changing")
-)
-
-var lostWriteBackoff = backoff.Policy{Base: 50 * time.Millisecond, Max: time.Second}
-
 // Commit implements [worker.Store], for a run that has used no SQL.
 func (s *Store) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	return s.commit(ctx, c, nil)
@@ -52,7 +37,7 @@ func (s *Store) commit(ctx context.Context, c worker.Commit, t *transaction) (wo
 	}
 
 	row := s.committedRow(c)
-	o, err := s.replace(ctx, c, false, func(replaced worker.ClaimRecord) error {
+	return inboxwrite.Replace(ctx, inboxwrite.Commit, c, s.find, func(replaced worker.ClaimRecord) error {
 		var b commitBatch
 		if t == nil {
 			b.begin(ctx, pgx.ReadCommitted)
@@ -68,15 +53,12 @@ func (s *Store) commit(ctx context.Context, c worker.Commit, t *transaction) (wo
 		}
 		return s.sendAlone(ctx, &b)
 	})
-
-	o.Created = err == nil && o.Existing == nil
-	return o, err
 }
 
 // Claim implements [worker.Store].
 func (s *Store) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	var claim worker.ClaimRecord
-	o, err := s.replace(ctx, c, true, func(next worker.ClaimRecord) error {
+	o, err := inboxwrite.Replace(ctx, inboxwrite.Claim, c, s.find, func(next worker.ClaimRecord) error {
 		claim = next
 		claim.ETag = rand.Text()
 
@@ -92,56 +74,6 @@ func (s *Store) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, err
 	return o, err
 }
 
-// replace calls write until it succeeds or a record is in the way. write gets the claim of c, with
-// the version to replace and the number to continue, and returns [errKeyTaken] if another is stored.
-func (s *Store) replace(
-	ctx context.Context,
-	c worker.Commit,
-	claiming bool,
-	write func(worker.ClaimRecord) error,
-) (o worker.Outcome, err error) {
-	var claim worker.ClaimRecord
-	if c.Claim != nil {
-		claim = *c.Claim
-	}
-
-	lost := 0
-	defer func() { o.Unanswered = err != nil && lost > 0 }()
-
-	for range maxWrites {
-		o.Calls++
-		err := write(claim)
-		if isAmbiguous(err) {
-			lost++
-			if lost < maxLostWrites && backoff.Sleep(ctx, lostWriteBackoff.Wait(lost)) {
-				continue
-			}
-		}
-		if !errors.Is(err, errKeyTaken) {
-			return o, err
-		}
-
-		o.Calls++
-		r, err := s.find(ctx, c.DocumentID)
-		switch {
-		case err != nil:
-			return o, err
-		case r == nil: // it has just expired
-		case r.Claim != nil && r.Attempt == c.Attempt && c.Claim != nil && (claiming || !r.Claim.Released):
-			claim.ETag = r.Claim.ETag // an earlier write of this attempt has had no response
-			claim.Number = r.Claim.Number
-		case r.Claim != nil && r.Claim.Released && (c.Claim == nil || c.Claim.ETag == ""):
-			claim.ETag = r.Claim.ETag
-			claim.Number = r.Claim.Number + 1
-		default:
-			o.Existing = r
-			return o, nil
-		}
-	}
-
-	return o, &worker.UncertainError{Cause: errKeyChanged}
-}
-
 // checkCommit rejects the effects that only a document store can commit.
 func checkCommit(c worker.Commit) error {
 	switch {
@@ -151,11 +83,6 @@ func checkCommit(c worker.Commit) error {
 		return invalidEffects("used WithoutRecord, but in PostgreSQL every commit has an inbox record")
 	}
 	return nil
-}
-
-func isAmbiguous(err error) bool {
-	e, ok := errors.AsType[*worker.UnavailableError](err)
-	return ok && e.Ambiguous
 }
 
 // A commitBatch holds the statements that are sent together with COMMIT.
@@ -190,7 +117,7 @@ func (s *Store) sendAlone(ctx context.Context, b *commitBatch) error {
 	return s.send(ctx, c, b)
 }
 
-// send sends a batch and commits. It returns [errKeyTaken] or a store error.
+// send sends a batch and commits. It returns [inboxwrite.ErrKeyTaken] or a store error.
 func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 	b.Queue("COMMIT")
 
@@ -225,7 +152,7 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 		// Even an error that ends the connection may follow the commit.
 		return &worker.UnavailableError{Ambiguous: !early, Cause: fmt.Errorf("pgstore: %w", err)}
 	case !handlers && pg.Code == codeUniqueViolation && pg.TableName == "inbox":
-		return errKeyTaken
+		return inboxwrite.ErrKeyTaken
 	case !handlers:
 		return s.failed(err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/pgstore"
 	"github.com/orderworker/orderworker/testenv/postgres"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -78,5 +79,35 @@ func TestClaim_LostResponsesKeepOneCall(t *testing.T) {
 		require.Equal(t, worker.Own, r.Judgement, r.Err)
 		require.EqualValues(t, 1, b.charges.Load())
 		b.requireStored(1)
+	})
+}
+
+func TestClaim_UnansweredRenewalDoesNotFailCommit(t *testing.T) {
+	t.Parallel()
+
+	bothForms(t, func(t *testing.T, h worker.Handler) {
+		b := newBank(t)
+		b.claim(worker.TakeOver, false)
+
+		// after runs the handler, and then changes the claim without the worker's knowledge.
+		after := func(change string) worker.Handler {
+			return worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+				effects, err := h.Handle(ctx, m)
+				err = errors.Join(err, pgstore.Queue(ctx, m, `UPDATE accounts SET cents = cents + 1 WHERE id = 'a'`))
+				b.exec(`UPDATE orderworker.inbox SET `+change+` WHERE id = $1`, m.DocumentID)
+				return effects, err
+			})
+		}
+
+		r := b.process("renewed", after(`version = 'next'`))
+		require.Equal(t, worker.Created, r.Judgement, "%s: %s", r.Reason, r.Detail)
+		require.Equal(t, 1, r.HandlerRuns)
+
+		r = b.process("taken over", after(`version = 'next', record = jsonb_set(record::jsonb, '{attempt}', '"other"')`))
+		require.Equal(t, worker.CauseInProgress, r.Cause, r.Detail)
+
+		b.requireStored(1)
+		require.Equal(t, 1, b.number(`SELECT sum(cents) FROM accounts`))
+		require.EqualValues(t, 1, b.sent.count.Load())
 	})
 }

@@ -73,7 +73,8 @@ func TestStalledStandby_CancelledWaitIsNoConfirmation(t *testing.T) {
 		b.number(`SELECT count(pg_cancel_backend(pid))` + waitingForStandby)
 		return len(result) > 0
 	}, patience, poll)
-	require.Equal(t, worker.CauseUnavailable, (<-result).Cause)
+	r := <-result
+	require.Equal(t, worker.CauseUnavailable, r.Cause, r.Judgement)
 
 	require.NoError(t, standby.Resume(t.Context()))
 	require.Equal(t, worker.Duplicate, b.process("m", booking(nil)).Judgement)

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/orderworker/orderworker/internal/inboxwrite"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -113,8 +114,9 @@ func (s *session) end() connState {
 	return state
 }
 
-// commit calls send with the connection, and then closes the session.
-func (s *session) commit(send func(conn) error) error {
+// commit calls send with the connection. It then closes the session, unless the commit can be
+// repeated after [inboxwrite.ErrKeyTaken].
+func (s *session) commit(send func(conn) error) (err error) {
 	s.mu.Lock()
 	usable := s.owner == ownerStore && s.busy == 0
 	if usable {
@@ -126,11 +128,14 @@ func (s *session) commit(send func(conn) error) error {
 		return &worker.StateMovedError{Cause: errFinished}
 	}
 
-	defer s.close()
 	defer func() {
 		s.mu.Lock()
-		defer s.mu.Unlock()
 		s.busy--
+		s.mu.Unlock()
+
+		if !errors.Is(err, inboxwrite.ErrKeyTaken) {
+			s.close()
+		}
 	}()
 
 	s.conn.guard.armed.Store(false)

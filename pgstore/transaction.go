@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/orderworker/orderworker/internal/inboxwrite"
 	"github.com/orderworker/orderworker/internal/oncestep"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -214,7 +215,7 @@ func (t *transaction) readExisting(ctx context.Context, c conn) (existing *worke
 
 	err = c.confirmed(c.SendBatch(ctx, &b).Close())
 	if err == nil && existing == nil {
-		err = errKeyChanged
+		err = inboxwrite.ErrKeyChanged
 	}
 	return existing, err
 }
@@ -294,39 +295,39 @@ func (t *transaction) commitOpen(ctx context.Context, c worker.Commit) (worker.O
 	if err := checkCommit(c); err != nil {
 		return worker.Outcome{}, err
 	}
+	defer t.session.close()
 
+	o, err := inboxwrite.Replace(ctx, inboxwrite.OpenCommit, c, t.store.find, func(claim worker.ClaimRecord) error {
+		return t.session.commit(func(conn conn) error { return t.sendCommit(ctx, conn, c, claim.ETag) })
+	})
+	o.Calls++ // the opening batch
+	return o, err
+}
+
+// sendCommit commits the open transaction. If c has a claim with another version, the transaction
+// stays open: a renewal may have had no response, and a rerun could repeat an external call.
+func (t *transaction) sendCommit(ctx context.Context, conn conn, c worker.Commit, version string) error {
 	s, row := t.store, t.store.committedRow(c)
 	var b commitBatch
 	b.limit(ctx)
 
 	switch {
 	case c.Claim != nil:
-		b.Queue(s.qualify(writeRecord), row.args(c.Claim.ETag)...)
+		b.Queue(`SAVEPOINT orderworker_commit`)
+		b.Queue(s.qualify(writeRecord), row.args(version)...)
 	case len(row.outcome) > 0 || row.record != s.committedRow(t.message).record:
 		b.Queue(s.qualify(updateRecord), row.args()...)
 	}
 	s.queueOutbox(&b.Batch, c)
 	t.queueWork(&b)
 
-	const calls = 2 // with the opening batch
-	err := t.session.commit(func(conn conn) error { return s.send(ctx, conn, &b) })
-	if !errors.Is(err, errKeyTaken) && !isAmbiguous(err) {
-		return worker.Outcome{Created: err == nil, Calls: calls}, err
+	err := s.send(ctx, conn, &b)
+	if errors.Is(err, inboxwrite.ErrKeyTaken) {
+		if _, err := conn.Exec(ctx, `ROLLBACK TO orderworker_commit`); err != nil {
+			return s.failed(err)
+		}
 	}
-
-	// The commit cannot be repeated, but the record may show how it has ended.
-	o := worker.Outcome{Calls: calls + 1}
-	r, lookupErr := s.find(ctx, c.DocumentID)
-	switch {
-	case lookupErr == nil && r != nil && (r.Claim == nil || r.Attempt != c.Attempt && !isAmbiguous(err)):
-		o.Existing = r
-		return o, nil
-	case isAmbiguous(err):
-		return o, err
-	case lookupErr != nil:
-		return o, lookupErr
-	}
-	return o, &worker.StateMovedError{Cause: errors.New("a renewal of its claim had no response")}
+	return err
 }
 
 // Close implements [worker.Tx].

@@ -7,14 +7,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/inboxwrite"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-var (
-	errKeyTaken = errors.New("the key has an inbox record")
-	errCut      = &worker.UnavailableError{Cause: errors.New("the connection is closed")}
-)
+var errCut = &worker.UnavailableError{Cause: errors.New("the connection is closed")}
 
 // A database is the server. Reads see what is committed, and writes lock until their session ends.
 type database struct {
@@ -211,16 +209,14 @@ type batch struct {
 	queued   []entry
 }
 
-// commit runs a batch, and ends the session whether or not it succeeds.
+// commit runs a batch, and ends the session if that succeeds.
 func (s *session) commit(b batch, timeout time.Duration) error {
-	defer s.rollBack()
-
 	db, c := s.db, b.row.commit
 	if err := s.lockKey(b.partition, c.DocumentID, true, timeout); err != nil {
 		return err
 	}
 	if r := db.find(c.DocumentID); r != nil && (r.Claim == nil || r.Claim.ETag != b.replaces) {
-		return errKeyTaken
+		return inboxwrite.ErrKeyTaken
 	}
 
 	for _, e := range b.queued {
@@ -235,6 +231,7 @@ func (s *session) commit(b batch, timeout time.Duration) error {
 	if !db.sessions[s] {
 		return errCut
 	}
+	defer s.endLocked()
 
 	b.row.written = time.Now()
 	db.inbox[c.DocumentID] = b.row

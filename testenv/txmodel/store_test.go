@@ -3,9 +3,9 @@ package txmodel_test
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/inboxwrite"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/reason"
 )
@@ -38,11 +38,6 @@ func remaining(ctx context.Context) time.Duration {
 	return time.Minute
 }
 
-func isAmbiguous(err error) bool {
-	e, ok := errors.AsType[*worker.UnavailableError](err)
-	return ok && e.Ambiguous
-}
-
 func (s *store) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	return s.commit(ctx, c, c.DocumentID, nil)
 }
@@ -52,74 +47,27 @@ func (s *store) commit(ctx context.Context, c worker.Commit, partition string, q
 		return worker.Outcome{}, &worker.UnstorableError{Reason: reason.InvalidEffects, Detail: "There are no documents."}
 	}
 
-	o, err := s.replace(ctx, c, false, func(replaced worker.ClaimRecord) batch {
-		return batch{partition: partition, row: inboxRow{commit: c}, replaces: replaced.ETag, queued: queued}
+	return inboxwrite.Replace(ctx, inboxwrite.Commit, c, s.find, func(replaced worker.ClaimRecord) error {
+		b := batch{partition: partition, row: inboxRow{commit: c}, replaces: replaced.ETag, queued: queued}
+		return s.sendAlone(ctx, b)
 	})
-	o.Created = err == nil && o.Existing == nil
-	return o, err
 }
 
 func (s *store) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	defer s.claiming(c.DocumentID)()
 
 	var claim worker.ClaimRecord
-	o, err := s.replace(ctx, c, true, func(next worker.ClaimRecord) batch {
+	o, err := inboxwrite.Replace(ctx, inboxwrite.Claim, c, s.find, func(next worker.ClaimRecord) error {
 		claim = next
 		claim.ETag = rand.Text()
-		return batch{partition: c.DocumentID, row: inboxRow{commit: c, claim: new(claim)}, replaces: next.ETag}
+		b := batch{partition: c.DocumentID, row: inboxRow{commit: c, claim: new(claim)}, replaces: next.ETag}
+		return s.sendAlone(ctx, b)
 	})
 
 	if err == nil && o.Existing == nil {
 		o.Claim = &claim
 	}
 	return o, err
-}
-
-// replace sends batches until one is committed or a record is in the way.
-func (s *store) replace(
-	ctx context.Context,
-	c worker.Commit,
-	claiming bool,
-	next func(worker.ClaimRecord) batch,
-) (o worker.Outcome, err error) {
-	var claim worker.ClaimRecord
-	if c.Claim != nil {
-		claim = *c.Claim
-	}
-
-	lost := 0
-	defer func() { o.Unanswered = err != nil && lost > 0 }()
-
-	for range 5 {
-		o.Calls++
-		err := s.sendAlone(ctx, next(claim))
-		if isAmbiguous(err) {
-			lost++
-			if lost < 2 {
-				continue
-			}
-		}
-		if !errors.Is(err, errKeyTaken) {
-			return o, err
-		}
-
-		r, err := s.find(ctx, c.DocumentID)
-		switch {
-		case err != nil:
-			return o, err
-		case r.Claim != nil && r.Attempt == c.Attempt && c.Claim != nil && (claiming || !r.Claim.Released):
-			claim.ETag = r.Claim.ETag
-			claim.Number = r.Claim.Number
-		case r.Claim != nil && r.Claim.Released && (c.Claim == nil || c.Claim.ETag == ""):
-			claim.ETag = r.Claim.ETag
-			claim.Number = r.Claim.Number + 1
-		default:
-			o.Existing = r
-			return o, nil
-		}
-	}
-
-	return o, &worker.UncertainError{Cause: errKeyTaken}
 }
 
 // sendAlone sends a batch that is a whole transaction.
@@ -129,7 +77,11 @@ func (s *store) sendAlone(ctx context.Context, b batch) error {
 	}
 
 	timeout := remaining(ctx) / 3
-	return s.deliver(b, true, func() error { return s.db.begin(nil).commit(b, timeout) })
+	return s.deliver(b, true, func() error {
+		session := s.db.begin(nil)
+		defer session.rollBack()
+		return session.commit(b, timeout)
+	})
 }
 
 func (s *store) find(ctx context.Context, id string) (*worker.Record, error) {

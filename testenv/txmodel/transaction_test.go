@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/inboxwrite"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -230,33 +231,21 @@ func (t *transaction) Commit(ctx context.Context, c worker.Commit) (worker.Outco
 }
 
 func (t *transaction) commitOpen(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
-	b := batch{partition: c.DocumentID, row: inboxRow{commit: c}, replaces: t.replaces, queued: t.queued}
-	if c.Claim != nil {
-		b.replaces = c.Claim.ETag
-	}
+	defer t.Close()
 
-	travel()
-	err := t.store.deliver(b, false, func() error { return t.session.commit(b, remaining(ctx)/3) })
-	t.Close()
+	return inboxwrite.Replace(ctx, inboxwrite.OpenCommit, c, t.store.find, func(claim worker.ClaimRecord) error {
+		b := batch{partition: c.DocumentID, row: inboxRow{commit: c}, replaces: t.replaces, queued: t.queued}
+		if c.Claim != nil {
+			b.replaces = claim.ETag
+		}
 
-	o := worker.Outcome{Created: err == nil, Calls: 2}
-	if !errors.Is(err, errKeyTaken) && !isAmbiguous(err) {
-		return o, err
-	}
-
-	r, lookupErr := t.store.find(ctx, c.DocumentID)
-	switch {
-	case r != nil && (r.Claim == nil || r.Attempt != c.Attempt && !isAmbiguous(err)):
-		o.Existing = r
-		return o, nil
-	case isAmbiguous(err):
-		return o, err
-	case lookupErr != nil:
-		return o, lookupErr
-	}
-
-	t.store.conflicted.Store(c.DocumentID, true)
-	return o, &worker.StateMovedError{Cause: errors.New("a renewal of its claim had no response")}
+		travel()
+		err := t.store.deliver(b, false, func() error { return t.session.commit(b, remaining(ctx)/3) })
+		if !errors.Is(err, inboxwrite.ErrKeyTaken) {
+			t.Close()
+		}
+		return err
+	})
 }
 
 func (t *transaction) Close() {

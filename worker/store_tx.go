@@ -13,7 +13,8 @@ var ErrLocked = errors.New("worker: another transaction holds a lock")
 // inside the transaction that commits the message, as those of package pgstore do.
 //
 // Its inbox records are found by document ID alone: see [Record.Partition]. It treats a partition as
-// a lock, and needs no documents.
+// a lock, and needs no documents. Once [Store.Claim] has stored a released claim, no write that was
+// sent before may succeed.
 type TxStore interface {
 	// Begin returns the transaction for one run, without I/O. ctx is the run's, and c has no effects
 	// yet. If c.Claim is not nil, a claim holds the key, and the transaction must leave the inbox

@@ -13,7 +13,8 @@ import (
 // rejected the message. A result that gives up on the message therefore waits for such writes.
 //
 // Occupying the inbox record would stop them sooner, but not every container has room for one, not
-// every role can replace it later, and it would stay behind for a message that stores nothing.
+// every role can replace it later, and it would stay behind for a message that stores nothing. Only
+// a TxStore does that: see [transaction.stopInheritedWrites].
 
 // firstLateLookup and maxLateLookup bound the pause between lookups for a late write.
 const (
@@ -45,6 +46,10 @@ func (t *transaction) outlastLateWrites(ctx context.Context, g consumer.Gate, re
 		return res
 	case t.lease != nil:
 		return t.unlessOverridden(ctx, g, res, t.renewClaim)
+	}
+
+	if settled := t.stopInheritedWrites(ctx, g, res); settled != nil {
+		return settled
 	}
 
 	for pause := firstLateLookup; ; pause = min(2*pause, maxLateLookup) {

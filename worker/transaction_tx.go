@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"time"
 
@@ -94,6 +95,41 @@ func (t *transaction) endOpenTx(res *result) {
 	if t.stage.prepared() && res.cause != CauseCommitted {
 		t.withdrawCommit()
 	}
+}
+
+// stopInheritedWrites spares a redelivery in a [TxStore] the wait for an earlier delivery's write.
+// It returns res or what overrides it, or nil if the message has to wait.
+//
+// That the run has held the key is not enough: a commit of queued statements holds nothing until it
+// arrives. A released claim counts as no record, but any write that was sent before collides with
+// it. It does not stop a call that is still going on, so this process's writes are waited for.
+func (t *transaction) stopInheritedWrites(ctx context.Context, g consumer.Gate, res *result) *result {
+	p := t.pipeline
+	if p.txs == nil || t.writeMayLand() || !time.Now().Before(t.inheritedUntil(res)) {
+		return nil
+	}
+
+	c := t.commit.withoutEffects()
+	c.Attempt = rand.Text() // so that it replaces no claim of this message's own
+	c.Body = nil
+	c.Claim = &ClaimRecord{Released: true, Final: true}
+
+	stopped := false
+	found := t.unlessOverridden(ctx, g, res, func(ctx context.Context, none *result) *result {
+		o, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) { return p.store.Claim(ctx, c) })
+		t.account(cost{o.Calls, o.Charge}, err)
+		if err != nil {
+			return t.storeFailed(ctx, err)
+		}
+
+		stopped = o.Claim != nil
+		return none
+	})
+
+	if found == res && !stopped || found != res && found.storeRefused() { // the lookup decides
+		return nil
+	}
+	return found
 }
 
 // closeTx rolls back what the run has not committed, and keeps it out of any later commit.

@@ -49,7 +49,7 @@ func createsOne(f *fixture) {
 func keepsResults(f *fixture) {
 	c, rehash := f.commit("m", `{"amount":12345678901234567890,"note":"<\u0000>"}`, 0)
 	c = f.acquire(c, 1, "")
-	c.Steps = []worker.Step{{Name: "charge", Result: []byte(`{"b": "\u0000", "a": 1.0}`)}, {Name: "mail"}}
+	c.Steps = []worker.Step{{Name: "charge", Result: []byte(`{"b": "\u0000", "a": 1.0}`)}, {Name: "mail", Within: "charge"}}
 	c.Ignored = "Cancelled"
 	f.requireJudgement(worker.Created, c, rehash)
 

@@ -153,6 +153,7 @@ func keepsSteps(f *fixture) {
 	// Every write omits the ETag, as if the previous response had been lost.
 	for _, steps := range [][]worker.Step{
 		{{Name: "charge"}},
+		{{Name: "charge"}, {Name: "authorize", Within: "charge"}},
 		{{Name: "charge", Result: []byte(`12345678901234567890`)}, {Name: "mail", Result: []byte(`null`)}},
 	} {
 		c.Steps = steps

@@ -26,7 +26,7 @@ func (p *Pipeline) describe(r Result) string {
 			"applies it as well."
 	case r.Judgement == HashMissing:
 		return fmt.Sprintf("The inbox record of the key %s (id %s) has no usable content hash: %s",
-			key, r.Commit.DocumentID, describeIncomparable(*e))
+			key, r.Commit.DocumentID, describeIncomparable(*e, "schema"))
 	case r.Judgement == OtherKey:
 		return fmt.Sprintf("The inbox record with id %s belongs to the key %s, but this message has the key %s. "+
 			"Find the application that wrote it, free the id, and reprocess this message.",
@@ -62,7 +62,7 @@ func describe(r Result) string {
 	case HashMissing:
 		return fmt.Sprintf(
 			"The document stored under the key %s (id %s) has no usable content hash: %s",
-			key, r.Commit.DocumentID, describeIncomparable(*e))
+			key, r.Commit.DocumentID, describeIncomparable(*e, "container"))
 	case InProgress:
 		return fmt.Sprintf("Another attempt claimed the key %s at %s and is still in progress.",
 			key, e.Claim.Since.UTC().Format(time.RFC3339))
@@ -131,7 +131,8 @@ func describeHashes(stored, arrived string) string {
 }
 
 // describeIncomparable explains why a record cannot be compared with a message, and suggests a fix.
-func describeIncomparable(r Record) string {
+// place is the store's word for what holds the records.
+func describeIncomparable(r Record, place string) string {
 	switch {
 	case r.Fingerprint != nil && r.Key != "" && r.Fingerprint.Parameters.Version <= fingerprint.Version1:
 		return fmt.Sprintf(
@@ -145,7 +146,7 @@ func describeIncomparable(r Record) string {
 			r.Fingerprint.Parameters.Version, r.Fingerprint.Parameters.Algorithm)
 	case r.Key == "" && r.Attempt == "" && r.Fingerprint == nil:
 		return "another application seems to have written it. If it already reflects this message, discard the " +
-			"message. Otherwise free the id or use another container, and reprocess the message."
+			"message. Otherwise free the id or use another " + place + ", and reprocess the message."
 	case r.Key == "":
 		return "its key is missing, so it was edited after the commit. Compare it with this message manually."
 	}

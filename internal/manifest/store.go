@@ -42,8 +42,8 @@ func Read(ctx context.Context, s Store, known Log) (Log, error) {
 		var g Generation
 		err = json.Unmarshal(entry, &g)
 		if err != nil || g.Version != version || g.Source == "" {
-			return log, fmt.Errorf("%w: document %s%d was edited or written by a newer release. "+
-				"Restore the document or use that release", ErrUnreadable, IDPrefix, n)
+			return log, fmt.Errorf("%w: entry %s%d was edited or written by a newer release. "+
+				"Restore it or use that release", ErrUnreadable, IDPrefix, n)
 		}
 
 		log = append(log, g)

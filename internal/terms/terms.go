@@ -7,6 +7,7 @@ package terms
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"strings"
 )
@@ -27,3 +28,18 @@ func (t Terms) Fill(text string) string {
 		return cmp.Or(t[term], term)
 	})
 }
+
+// Reword returns an error that wraps err, but has another text. It is for exported errors, whose own
+// text is written for Cosmos DB.
+func Reword(err error, format string, args ...any) error {
+	return &rewordedError{text: fmt.Sprintf(format, args...), cause: err}
+}
+
+type rewordedError struct {
+	text  string
+	cause error
+}
+
+func (e *rewordedError) Error() string { return e.text }
+
+func (e *rewordedError) Unwrap() error { return e.cause }

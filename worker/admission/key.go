@@ -92,7 +92,7 @@ func unusable(text string) (code, problem string) {
 	case text == "":
 		return reason.MissingMessageID, "it is missing or empty"
 	case !utf8.ValidString(text):
-		return reason.InvalidKey, "it is not UTF-8 text, so it cannot be kept in a document"
+		return reason.InvalidKey, "it is not UTF-8 text, so it cannot be stored"
 	case identity.Blank(text):
 		return reason.MissingMessageID, fmt.Sprintf("it has no visible character (length %d)", len(text))
 	case len(text) > MaxKeyBytes:

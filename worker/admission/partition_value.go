@@ -177,7 +177,8 @@ func (c conversion) apply(value any) (any, error) {
 
 	// azcosmos writes the partition key header with Go's escapes, which are not JSON for these.
 	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7F || r > 0xFFFF }) {
-		return nil, errors.New("it has a control character or one above U+FFFF, which the Cosmos DB SDK cannot send")
+		return nil, errors.New("it has a control character or one above U+FFFF, which only a partition without a " +
+			"prefix can hold")
 	}
 
 	return text, nil

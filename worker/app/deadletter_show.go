@@ -163,7 +163,7 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 	}
 
 	showBody(&b, item, limit)
-	r.showOffers(&b, m)
+	r.showOffers(&b, m, item.Stored != nil)
 	_, err := io.WriteString(out, b.String())
 	return err
 }
@@ -208,8 +208,8 @@ func showBody(out io.Writer, item deadletter.Item, limit int) {
 	}
 }
 
-// showOffers prints each action with its command line.
-func (r *review) showOffers(out io.Writer, m messageJSON) {
+// showOffers prints each action with its command line. A diff needs a stored body.
+func (r *review) showOffers(out io.Writer, m messageJSON, hasStored bool) {
 	fmt.Fprintf(out, "\nActions\n")
 	command := func(action deadletter.Action, flags string) {
 		fmt.Fprintf(out, "      %s\n", r.config.suggest("deadletter %s %d%s", action, m.Sequence, flags))
@@ -219,6 +219,10 @@ func (r *review) showOffers(out io.Writer, m messageJSON) {
 		fmt.Fprintln(out, "  wait, then check again:")
 		command("show", "")
 	case deadletter.Compare:
+		if !hasStored {
+			break
+		}
+
 		fmt.Fprintln(out, r.config.fill("  diff: Shows where the message and the [[stored document]] differ."))
 		command("diff", "")
 	case deadletter.Export:

@@ -26,10 +26,10 @@ var renamedFlags = map[string]string{
 }
 
 // addDeprecated adds the former flags and commands to root.
-func addDeprecated(root *cobra.Command) {
-	key := newCommandGroup("key", "Convert between message keys and document ids (deprecated: use get)")
+func addDeprecated(sys system, root *cobra.Command) {
+	key := newCommandGroup("key", "Convert between message keys and [[document id]]s (deprecated: use get)")
 	key.Hidden = true
-	key.AddCommand(newKeyEncode(), newKeyDecode())
+	key.AddCommand(newKeyEncode(), newKeyDecode(sys))
 	root.AddCommand(key)
 
 	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -41,7 +41,7 @@ func newKeyEncode() *cobra.Command {
 	k := identity.Key{Kind: identity.String}
 	c := &cobra.Command{
 		Use:   "encode KEY",
-		Short: "Print the document id of a key",
+		Short: "Print the [[document id]] of a key",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			k.Value = canonicalKeyValue(k.Kind, args[0])
@@ -86,10 +86,10 @@ func canonicalKeyValue(kind identity.Kind, v string) string {
 	return v
 }
 
-func newKeyDecode() *cobra.Command {
+func newKeyDecode(sys system) *cobra.Command {
 	return &cobra.Command{
 		Use:   "decode ID",
-		Short: "Print the key, and the part name if any, of a document id",
+		Short: "Print the key, and the part name if any, of a [[document id]]",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, part, partErr := identity.ParsePartDocumentID(args[0])
@@ -97,9 +97,11 @@ func newKeyDecode() *cobra.Command {
 
 			switch {
 			case errors.Is(partErr, identity.ErrDigest), errors.Is(err, identity.ErrDigest):
-				return withCode(exitAbsent, errors.New("the id is a digest; the key is in the document's request.key"))
+				return withCode(exitAbsent,
+					errors.New(sys.fill("the id is a digest; the key is in the [[document's request.key]]")))
 			case err != nil:
-				return withCode(exitUsage, err)
+				detail := strings.TrimPrefix(err.Error(), identity.ErrNotKeyID.Error())
+				return withCode(exitUsage, errors.New(sys.fill("identity: not the [[document id]] of a key")+detail))
 			case partErr == nil:
 				_, err = fmt.Fprintf(c.OutOrStdout(), "%s\npart %+q\n", k, part)
 			default:

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,6 +21,7 @@ import (
 	"github.com/orderworker/orderworker/pgstore"
 	"github.com/orderworker/orderworker/pgstore/pgtest"
 	"github.com/orderworker/orderworker/testenv"
+	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app"
 	"github.com/orderworker/orderworker/worker/app/apptest"
@@ -63,7 +65,11 @@ func start(t *testing.T, settings ...string) *fixture {
 func startAt(t *testing.T, url string, settings ...string) *fixture {
 	t.Helper()
 	f := &fixture{t: t, url: url}
-	f.Env = apptest.Start(t, func(*testenv.Options) {},
+	adjust := func(q *servicebus.Queue) {
+		q.RequiresDuplicateDetection = false
+		q.RequiresSession = slices.Contains(settings, "SERVICEBUS_SESSIONS=true")
+	}
+	f.Env = apptest.Start(t, func(o *testenv.Options) { o.Adjust = adjust },
 		append([]string{"POSTGRES_URL=" + url, "WORKER_ALLOW_KEYS=true", "WORKER_CONCURRENCY=4"}, settings...)...)
 	f.program = app.Program{Name: "billing", Store: pgapp.Driver{}, Handler: pgstore.Handler(f.invoice)}
 	return f

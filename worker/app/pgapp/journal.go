@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -157,7 +158,7 @@ func (j journal) Archived(ctx context.Context, id string) (data []byte, err erro
 	err = j.pool.QueryRow(ctx, j.schema.in(`SELECT data FROM {schema}.archive WHERE id = $1 AND expires_at > now()`),
 		searchable(id)).Scan(&data)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, fmt.Errorf("%w: nothing is archived as %q", worker.ErrNotFound, id)
+		return nil, terms.Reword(worker.ErrNotFound, "nothing is archived as %q", id)
 	}
 	return data, storeError(err)
 }

@@ -4,17 +4,24 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"html"
 	"io"
 	"log/slog"
 	"net/http"
+	"net/http/cookiejar"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/pgstore/pgtest"
+	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app"
 )
 
@@ -28,8 +35,15 @@ func withDeadLetters(t *testing.T, settings ...string) *fixture {
 	return f
 }
 
-// serve starts the web UI, and returns a function that gets a page.
-func (f *fixture) serve() (get func(path string) string) {
+// A browser uses the web UI of a fixture.
+type browser struct {
+	t      *testing.T
+	base   string
+	client *http.Client
+}
+
+// serve starts the web UI with actions, and signs in.
+func (f *fixture) serve() *browser {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	output, stdout := io.Pipe()
 	environ := []string{"POSTGRES_URL=" + f.url, "WORKER_ALLOW_KEYS=true"}
@@ -44,7 +58,7 @@ func (f *fixture) serve() (get func(path string) string) {
 		defer close(done)
 		defer stdout.Close()
 		app.Run(ctx, f.program, app.Process{
-			Args: []string{"deadletter", "serve", "--address", "127.0.0.1:0"}, Environ: environ,
+			Args: []string{"deadletter", "serve", "--write", "--address", "127.0.0.1:0"}, Environ: environ,
 			Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stdout,
 		})
 	}()
@@ -54,23 +68,56 @@ func (f *fixture) serve() (get func(path string) string) {
 		<-done
 	})
 
-	line, _ := bufio.NewReader(output).ReadString('\n')
-	base := regexp.MustCompile(`http://127[^/]+`).FindString(line)
-	require.NotEmpty(f.t, base, line)
-
-	return func(path string) string {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
-		require.NoError(f.t, err)
-		response, err := http.DefaultClient.Do(request)
-		require.NoError(f.t, err)
-		defer response.Body.Close()
-
-		page, err := io.ReadAll(response.Body)
-		require.NoError(f.t, err)
-		require.Equal(f.t, http.StatusOK, response.StatusCode, "%s: %s", path, page)
-		requireOwnWords(f.t, string(page))
-		return string(page)
+	var link []string
+	for lines := bufio.NewScanner(output); link == nil; {
+		require.True(f.t, lines.Scan(), "serve has ended")
+		link = regexp.MustCompile(`sign-in link: (http://127[^/]+)(.*)`).FindStringSubmatch(lines.Text())
 	}
+	go func() { _, _ = io.Copy(io.Discard, output) }()
+
+	jar, err := cookiejar.New(nil)
+	require.NoError(f.t, err)
+	b := &browser{t: f.t, base: link[1], client: &http.Client{Jar: jar}}
+	b.get(link[2])
+	return b
+}
+
+func (b *browser) get(path string) string { return b.do(http.MethodGet, path, nil) }
+
+// submit sends the form of a page that posts to action, with its hidden fields and boxes checked.
+// fields are further pairs of name and value.
+func (b *browser) submit(page, action string, fields ...string) string {
+	b.t.Helper()
+	_, form, found := strings.Cut(b.get(page), `method="post" action="`+action+`"`)
+	require.True(b.t, found, "%s has no form for %s", page, action)
+	form, _, _ = strings.Cut(form, "</form>")
+
+	values := url.Values{"why": {"checked"}}
+	input := regexp.MustCompile(`type="(?:hidden|checkbox)"[^>]* name="([^"]+)"[^>]* value="([^"]*)"`)
+	for _, m := range input.FindAllStringSubmatch(form, -1) {
+		values.Set(m[1], html.UnescapeString(m[2]))
+	}
+	for i := 0; i < len(fields); i += 2 {
+		values.Set(fields[i], fields[i+1])
+	}
+	return b.do(http.MethodPost, action, values)
+}
+
+func (b *browser) do(method, path string, form url.Values) string {
+	b.t.Helper()
+	request, err := http.NewRequestWithContext(b.t.Context(), method, b.base+path, strings.NewReader(form.Encode()))
+	require.NoError(b.t, err)
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+
+	response, err := b.client.Do(request)
+	require.NoError(b.t, err)
+	defer response.Body.Close()
+
+	page, err := io.ReadAll(response.Body)
+	require.NoError(b.t, err)
+	require.Equal(b.t, http.StatusOK, response.StatusCode, "%s: %s", path, page)
+	requireOwnWords(b.t, string(page))
+	return string(page)
 }
 
 // Every command and page of a fixture is checked for the words of the other store.
@@ -93,6 +140,7 @@ func TestWording_SuitsPostgreSQL(t *testing.T) {
 		}
 	}
 	help()
+	help("key") // hidden
 	require.Greater(t, helped, 30)
 
 	for _, command := range []string{
@@ -106,13 +154,54 @@ func TestWording_SuitsPostgreSQL(t *testing.T) {
 	require.Contains(t, f.run(4, "get", "nothing"), "there is no record")
 	f.run(4, "get", "m3")
 
-	get := f.serve()
+	get := f.serve().get
 	for _, path := range []string{
 		"/", "/overview", "/dashboard", "/history", "/messages.csv", "/messages/2", "/messages/3",
 		"/lookup?key=m1", "/lookup?key=nothing",
 	} {
 		get(path)
 	}
+}
+
+func TestWording_SuitsPostgreSQLInRareErrors(t *testing.T) {
+	t.Parallel()
+	f := migrated(t, "WORKER_PARTITION=verbatim:body:/id")
+
+	require.Contains(t, f.run(2, "key", "decode", "~~"), "not the record id of a key")
+	require.Contains(t, f.run(4, "key", "decode", strings.TrimSpace(f.ok("key", "encode", strings.Repeat("k", 300)))),
+		"record column")
+
+	f.exec(`INSERT INTO orderworker.inbox (id, consumer, message_id, written_at, released, record)
+		VALUES ('~for.billing.foreign', '', '', now(), false, '{"format":1}')`)
+	f.deliver("foreign", `{"id":"a"}`, "control", `{"id":"a\u0001"}`)
+
+	dead := f.DeadLetters()
+	for i, want := range []string{"use another schema", "control character"} {
+		require.Contains(t, dead[i].Description, want)
+		requireOwnWords(t, dead[i].Description)
+		f.ok("deadletter", "show", strconv.Itoa(i+1))
+	}
+
+	f.exec(`UPDATE orderworker.manifest SET entry = '{}'`)
+	require.Contains(t, f.run(1, "manifest", "show"), "was edited")
+}
+
+func TestWording_SuitsPostgreSQLInLibraryErrors(t *testing.T) {
+	t.Parallel()
+	store := pgtest.Store(t, "")
+
+	_, findErr := store.Find(t.Context(), "", "m")
+	_, pendingErr := store.Pending(t.Context(), "", "m")
+	for _, err := range []error{findErr, pendingErr} {
+		require.ErrorIs(t, err, worker.ErrNotFound)
+		requireOwnWords(t, err.Error())
+	}
+
+	p, err := worker.NewPipeline(worker.Config{}, store, billing().Handler)
+	require.NoError(t, err)
+	r := p.Process(t.Context(), &azservicebus.ReceivedMessage{MessageID: "\xff", Body: []byte(`{}`)})
+	require.Contains(t, r.Detail, "not UTF-8")
+	requireOwnWords(t, r.Detail)
 }
 
 func TestWording_SuitsPostgreSQLInLogs(t *testing.T) {
@@ -132,9 +221,11 @@ func TestConflict_WithoutBodiesNamesTheSetting(t *testing.T) {
 	f := withDeadLetters(t)
 
 	const want = "is not kept. To compare later conflicts, set POSTGRES_KEEP_BODIES=true"
-	require.Contains(t, f.ok("deadletter", "show", "2"), want)
+	shown := f.ok("deadletter", "show", "2")
+	require.Contains(t, shown, want)
+	require.NotContains(t, shown, "deadletter diff")
 	require.Contains(t, f.run(4, "deadletter", "diff", "2"), want)
-	require.Contains(t, f.serve()("/messages/2"), want)
+	require.Contains(t, f.serve().get("/messages/2"), want)
 	require.Contains(t, f.DeadLetters()[0].Description, "POSTGRES_KEEP_BODIES")
 	require.NotContains(t, f.ok("get", "m1"), `"cents"`)
 }
@@ -144,10 +235,12 @@ func TestConflict_WithBodiesShowsTheDifference(t *testing.T) {
 	f := withDeadLetters(t, "POSTGRES_KEEP_BODIES=true")
 
 	require.Contains(t, f.run(3, "deadletter", "diff", "2"), "/cents\n    - 5\n    + 6")
-	require.NotContains(t, f.ok("deadletter", "show", "2"), "not kept")
+	shown := f.ok("deadletter", "show", "2")
+	require.NotContains(t, shown, "not kept")
+	require.Contains(t, shown, "deadletter diff")
 	require.Contains(t, f.ok("get", "m1"), `"cents": 5`)
 
-	get := f.serve()
+	get := f.serve().get
 	require.Contains(t, get("/messages/2"), "Differences")
 	require.Contains(t, get("/lookup?key=m1"), "Stored body")
 }
@@ -174,7 +267,25 @@ func TestDeadletter_ActionsAreJournalled(t *testing.T) {
 	require.Equal(t, 5+6+30+400, f.count("SELECT sum(cents) FROM invoices"))
 	require.Empty(t, f.DeadLetters())
 	require.Regexp(t, `(?s)resubmit.*edit.*restore.*discard`, f.ok("deadletter", "log"))
-	require.Contains(t, f.serve()("/history"), "Restore")
+	require.Contains(t, f.serve().get("/history"), "Restore")
+}
+
+func TestWebUI_ActionsReachTheTables(t *testing.T) {
+	t.Parallel()
+	f := withDeadLetters(t)
+	f.lenient.Store(true)
+	b := f.serve()
+
+	b.submit("/messages/3", "/messages/3/reprocess")
+	require.Equal(t, 5+30, f.count("SELECT sum(cents) FROM invoices"))
+
+	b.submit("/messages/2", "/messages/2/discard")
+	b.submit("/messages/4", "/messages/4/resubmit")
+	f.deliver()
+
+	require.Equal(t, 5+30+400, f.count("SELECT sum(cents) FROM invoices"))
+	require.Empty(t, f.DeadLetters())
+	require.Regexp(t, `(?s)resubmit.*discard.*reprocess`, f.ok("deadletter", "log"))
 }
 
 func TestPlan_FitsOnlyItsSchema(t *testing.T) {
@@ -217,7 +328,7 @@ func TestOutbox_ListsAndDiscards(t *testing.T) {
 	require.Contains(t, f.ok("outbox", "list"), "~for.billing.m1")
 	require.Contains(t, f.ok("outbox", "show", "m1"), "Invoiced")
 	require.Contains(t, f.ok("get", "m1"), "outbox-pending")
-	require.Contains(t, f.serve()("/dashboard"), "~for.billing.m1")
+	require.Contains(t, f.serve().get("/dashboard"), "~for.billing.m1")
 	require.Contains(t, f.run(1, "outbox", "send", "--execute", "--reason", "test"), "not sent")
 
 	f.ok("outbox", "discard", "m1", "--execute", "--reason", "test")

@@ -2,14 +2,20 @@ package pgapp_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
+	"github.com/orderworker/orderworker/pgstore"
 	"github.com/orderworker/orderworker/pgstore/pgtest"
 	"github.com/orderworker/orderworker/testenv"
 	"github.com/orderworker/orderworker/worker"
@@ -29,6 +35,74 @@ func TestRun_CommitsEachKeyOnce(t *testing.T) {
 	require.Equal(t, 5, f.count("SELECT sum(cents) FROM invoices"))
 	require.Equal(t, 1, f.count("SELECT count(*) FROM orderworker.inbox WHERE consumer = 'billing'"))
 	require.Len(t, f.DeadLetters(), 1)
+}
+
+func TestRun_KeepsSessionsInOrderThroughFailures(t *testing.T) {
+	t.Parallel()
+	f := migrated(t, "SERVICEBUS_SESSIONS=true", "WORKER_RETRY_BASE=10ms")
+	f.exec("ALTER TABLE invoices ADD position serial")
+
+	// The second order of each session fails once, after its insert.
+	var failed sync.Map
+	f.program.Handler = pgstore.Handler(
+		func(ctx context.Context, tx pgx.Tx, m worker.Message, o order) (worker.Effects, error) {
+			effects, err := f.invoice(ctx, tx, m, o)
+			if _, again := failed.LoadOrStore(m.MessageID, true); o.Cents == 2 && !again {
+				err = errors.New("not yet")
+			}
+			return effects, err
+		})
+
+	for _, cents := range []int{1, 2, 1, 3, 2, 4} {
+		for _, session := range []string{"a", "b"} {
+			f.SendMessages(&azservicebus.Message{
+				MessageID: new(fmt.Sprint(session, cents)),
+				SessionID: &session,
+				Body:      fmt.Appendf(nil, `{"id":%q,"cents":%d}`, session, cents),
+			})
+		}
+	}
+
+	require.Equal(t, 8, f.deliver()["created"])
+	require.Empty(t, f.DeadLetters())
+	require.Equal(t, 2, f.count(`SELECT count(*) FROM (
+		SELECT FROM invoices GROUP BY order_id HAVING array_agg(cents ORDER BY position) = '{1,2,3,4}') AS ordered`))
+}
+
+func TestRetries_NowCommitsDeferredMessageOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits ten seconds for a worker to adopt the message")
+	}
+	t.Parallel()
+	f := migrated(t, "WORKER_RETRY_DEFER=true", "WORKER_RETRY_SPREAD=2h")
+	f.program.Handler = pgstore.Handler(
+		func(ctx context.Context, tx pgx.Tx, m worker.Message, o order) (worker.Effects, error) {
+			effects, err := f.invoice(ctx, tx, m, o)
+			if !f.lenient.Load() {
+				err = worker.RetryAfter(20*time.Minute, errors.New("quota exceeded"))
+			}
+			return effects, err
+		})
+
+	w := f.Work(f.program)
+	f.Send("m1", `{"id":"a","cents":5}`)
+	require.Eventually(t, func() bool {
+		c, err := f.Services.Broker.Counts(f.Services.Queue.Name)
+		return err == nil && c.Deferred == 1
+	}, patience, 10*time.Millisecond)
+
+	require.Contains(t, f.ok("retries", "list"), "quota exceeded")
+	require.Zero(t, f.count(`SELECT count(*) FROM pg_locks WHERE relation = 'orderworker.inbox'::regclass
+		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`), "it holds no transaction")
+
+	// A worker that starts finds it sooner than the next scan of a running one.
+	w.Stop()
+	f.lenient.Store(true)
+	f.ok("retries", "now", "--all")
+	f.deliver()
+
+	require.Equal(t, 5, f.count("SELECT sum(cents) FROM invoices"))
+	require.Empty(t, f.DeadLetters())
 }
 
 func TestRun_DoesNotMigrate(t *testing.T) {

@@ -20,6 +20,8 @@ func (postgres) Terms() terms.Terms {
 		"Stored document":  "Stored body",
 		"stored documents": "inbox record",
 
+		"document's request.key": "inbox table's record column",
+
 		"read, create and query items": "use the store's tables",
 
 		"If WORKER_PARTITION is not the key, also\npass --partition-value.": "The message's body is shown only if\n" +

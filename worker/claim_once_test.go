@@ -337,3 +337,19 @@ func TestResolve_NotDoneKeepsCompletedSteps(t *testing.T) {
 		b.requireBalance("a", 10)
 	})
 }
+
+func TestResolve_RejectsAFindingAgainstARecordedResult(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		b.process("1", followedBy(b.topUp(nil), returning(worker.Effects{}, errors.New("next step failed"))))
+
+		p, m := b.replica(b.topUp(nil)), bankMessage("1", `{}`)
+		require.Equal(b, worker.CauseInvalidEffects, p.Resolve(b.Context(), m, false, nil).Cause)
+		require.Equal(b, worker.CauseInvalidEffects, p.Resolve(b.Context(), m, true, []byte(`99`)).Cause)
+
+		require.Equal(b, worker.Created, p.Resolve(b.Context(), m, true, []byte(`10`)).Judgement)
+		b.requireBalance("a", 10)
+		b.requireCharges(1)
+	})
+}

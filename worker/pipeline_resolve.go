@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -22,6 +23,8 @@ import (
 //
 // If done is false, the message can be processed again, and completed steps keep their results. The
 // result then has neither a Cause nor a Judgement.
+//
+// If every step has a result, a finding that disagrees with them returns [CauseInvalidEffects].
 //
 // For a handler that uses Once, prefer [Pipeline.ResolveStep]. A call of Resolve that is repeated
 // after the handler has resumed applies to the next step.
@@ -51,6 +54,9 @@ func (p *Pipeline) ResolveStep(
 	switch {
 	case step != "" && !slices.ContainsFunc(recorded, concerned):
 		return invalidFinding(preview, fmt.Sprintf("Step %q is not in doubt. Nothing was changed.", step))
+	case contradicts(*expired, done, outcome):
+		return invalidFinding(preview, "No call is in doubt, and a recorded result cannot be changed. Nothing was "+
+			"changed. Reprocess the message to continue with the recorded results, or discard it.")
 	case !done:
 		return t.export(t.rewriteClaim(ctx, expired.Claim, slices.DeleteFunc(recorded, concerned)))
 	case step != "" || expired.PendingStep() != "" || !expired.InDoubt():
@@ -63,6 +69,17 @@ func (p *Pipeline) ResolveStep(
 	}
 	t.replaceClaim(expired)
 	return t.export(t.write(ctx))
+}
+
+// contradicts reports whether a finding disagrees with a claim whose steps all have results. The
+// handler would continue with those, whatever the operator has found.
+func contradicts(claim Record, done bool, outcome []byte) bool {
+	if claim.InDoubt() || len(claim.Steps) == 0 {
+		return false
+	}
+
+	repeated := func(s Step) bool { return bytes.Equal(s.Result, outcome) }
+	return !done || len(outcome) > 0 && !slices.ContainsFunc(claim.Steps, repeated)
 }
 
 // invalidFinding returns a preview as the result for a finding that does not fit the claim.

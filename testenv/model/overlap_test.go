@@ -28,7 +28,7 @@ func (f features) overlap() time.Duration {
 	return 14 * day
 }
 
-// outlastOverlap waits until the overlap has ended. No replica runs meanwhile, which saves CPU time.
+// outlastOverlap waits until the overlap ends. No replica runs meanwhile, which saves CPU time.
 // Clients that never got an answer then try once more.
 func (w *world) outlastOverlap() {
 	w.stopFleet()

@@ -30,7 +30,7 @@ const (
 
 const stepTimeout = 3 * time.Second
 
-// applySteps elaborates the steps of some programs that use Once, and lets more of their calls fail.
+// applySteps elaborates the steps of some programs that use Once, and lets more calls fail.
 func (d dice) applySteps(s *scenario) {
 	if !slices.ContainsFunc(s.routes, func(r route) bool { return r.call.usesOnce() }) || !d.percent(50) {
 		return
@@ -62,7 +62,7 @@ func (d dice) failCall(s *scenario, key string) {
 // firstOfTwo reports whether another step follows this one after the reads.
 func (r route) firstOfTwo(step string) bool { return r.call == twoSteps && step == charge }
 
-// once passes the amount through the results of the steps, so a wrong result shows in the documents.
+// once passes the amount through the steps' results, so a wrong result shows in the documents.
 func (u *run) once(ctx context.Context, step string) (err error) {
 	switch {
 	case u.route.companion == noCompanion || u.route.firstOfTwo(step):

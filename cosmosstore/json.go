@@ -44,11 +44,13 @@ func (d document) encodeLike(original []byte) []byte {
 
 // namesLike returns the document's names in the order of [document.encodeLike].
 func (d document) namesLike(original []byte) []string {
+	names := make([]string, 0, len(d))
 	if len(original) == 0 {
-		return slices.Sorted(maps.Keys(d))
+		names = slices.AppendSeq(names, maps.Keys(d))
+		slices.Sort(names)
+		return names
 	}
 
-	names := make([]string, 0, len(d))
 	rest := maps.Clone(d)
 
 	dec := jsontext.NewDecoder(bytes.NewBuffer(original),

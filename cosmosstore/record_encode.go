@@ -96,7 +96,7 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 	r.Program = c.Program
 	r.ProgramVersion = c.ProgramVersion
 	r.Hash = c.Fingerprint.Hash
-	r.Parameters = &c.Fingerprint.Parameters
+	r.Parameters = new(c.Fingerprint.Parameters) // a pointer into c would move all of it to the heap
 	r.Outcome = c.Outcome
 	r.Ignored = c.Ignored
 	r.ReusableKey = c.ReusableKey

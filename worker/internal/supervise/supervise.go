@@ -132,8 +132,8 @@ func Do(ctx context.Context, p *Pool, grace time.Duration, f func(context.Contex
 // goroutine for each function.
 type Pool struct {
 	mu sync.Mutex
-	// idle holds the channel on which each idle goroutine waits. The last is used first, because its
-	// stack is still in the processor's cache, and the collector can shrink the stacks of the others.
+	// idle holds the channel on which each idle goroutine waits. The last is used first: its stack
+	// is still in the processor's cache, and the collector can shrink the stacks of the others.
 	idle   []chan func()
 	closed bool
 }

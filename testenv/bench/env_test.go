@@ -87,7 +87,8 @@ func (e *env) serve() {
 
 	l, err := new(net.ListenConfig).Listen(e.t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(e.t, err)
-	go func() { _ = e.Broker.Serve(e.t.Context(), delayedListener{l, e.network.broker}) }() // a failure times the trial out
+	delayed := delayedListener{l, e.network.broker}
+	go func() { _ = e.Broker.Serve(e.t.Context(), delayed) }() // a failure times the trial out
 
 	e.addr = testenv.Addresses{AMQP: l.Addr().String(), Cosmos: addr.Cosmos}
 }

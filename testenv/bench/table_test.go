@@ -19,7 +19,7 @@ var (
 	printTable = flag.Bool("table", false, "measure wall-clock throughput and print it as Markdown")
 	long       = flag.Bool("long", false, "with -table: all workloads, more repeats, and memory")
 	selection  = flag.String("workloads", "", "with -table: a `regexp` that selects rows, such as create/latency")
-	profiles   = flag.String("profiles", "", "with -table: an existing `directory` for a profile of each consumer process")
+	profiles   = flag.String("profiles", "", "with -table: an existing `directory` for the consumers' profiles")
 )
 
 // A mode is one half of the table.

@@ -8,7 +8,8 @@ import (
 	"github.com/orderworker/orderworker/internal/fixture/simulation"
 )
 
-// simulatePair measures the worker and its baseline in simulated time, where only round trips count.
+// simulatePair measures the worker and its baseline in simulated time, where only round trips
+// count.
 func simulatePair(t *testing.T, name string, messages int) (p pair) {
 	t.Helper()
 
@@ -23,6 +24,8 @@ func simulatePair(t *testing.T, name string, messages int) (p pair) {
 	return p
 }
 
+// The loop reaches the limit that the store's round trips set, so no ratio can exceed 1 except by
+// group commit.
 func TestThroughput_MeetsTargetRatios(t *testing.T) {
 	simulation.Long(t)
 
@@ -31,28 +34,20 @@ func TestThroughput_MeetsTargetRatios(t *testing.T) {
 		messages int
 		ratio    float64
 	}{
+		{"create", 1600, 0.95},
+		{"claim", 800, 0.95},
+		{"change-replace", 800, 0.95},
 		{"session-long", 1600, 0.9},
 		{"session-single", 160, 0.9},
 		{"hot-group", 320, 4},
-		{"outbox-1", 320, 0.2},
-		{"outbox-3", 320, 0.2},
+		{"outbox-1", 1600, 0.9},
+		{"outbox-3", 1600, 0.9},
 		{"relay-1", 320, 0.5},
 	} {
 		t.Run(tt.workload, func(t *testing.T) {
 			require.GreaterOrEqual(t, simulatePair(t, tt.workload, tt.messages).ratio(), tt.ratio)
 		})
 	}
-}
-
-func TestThroughput_CreateKeepsSlotsBusy(t *testing.T) {
-	simulation.Long(t)
-
-	// No consumer that holds a slot through receive, create and complete can exceed this rate.
-	loopLimit := defaultConcurrency / (regional.broker + regional.store + regional.broker).Seconds()
-
-	p := simulatePair(t, "create", 640)
-	require.Greater(t, p.worker.rate, loopLimit)
-	require.GreaterOrEqual(t, p.ratio(), 0.2)
 }
 
 // The loop is the only writer of the document, so it never reads it again. The worker does, to give

@@ -64,7 +64,7 @@ func workloads() []workload {
 		{name: "create-1kb", extra: true, messages: 3200, bodySize: 1000, handler: "create", trips: 1, documents: 1},
 		{name: "create-logged", extra: true, messages: 3200, handler: "create", logged: true, trips: 1, documents: 1},
 		{name: "ignore", extra: true, messages: 4800, handler: "ignore"},
-		{name: "claim", cpu: true, messages: 1600, handler: "claim", trips: 2, documents: 2},
+		{name: "claim", messages: 1600, handler: "claim", trips: 2, documents: 2},
 		{
 			name: "change-patch", messages: 3200, target: ownEntity, handler: "patch", trips: 1,
 			documents: 1, increments: 1,
@@ -77,7 +77,10 @@ func workloads() []workload {
 			name: "change-upsert", extra: true, messages: 3200, target: ownEntity, handler: "upsert", trips: 1,
 			increments: 1,
 		},
-		{name: "change-stale", extra: true, messages: 1600, target: ownEntity, handler: "stale", trips: 2, documents: 1},
+		{
+			name: "change-stale", extra: true, messages: 1600, target: ownEntity, handler: "stale", trips: 2,
+			documents: 1,
+		},
 		{name: "outbox-1", cpu: true, messages: 3200, handler: "send", trips: 1, documents: 1, outgoing: 1},
 		{name: "outbox-3", messages: 3200, handler: "send", trips: 1, documents: 1, outgoing: 3},
 		{name: "session-long", messages: 3200, sessionLength: 100, handler: "create", trips: 1, documents: 1},

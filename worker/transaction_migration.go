@@ -45,8 +45,9 @@ func (t *transaction) findRecord(ctx context.Context) (Record, *earlierLocation,
 // supersedes reports whether an unfinished claim at an earlier location has a counterpart at the
 // current one, which a copy from after the overlap may have left. Both could otherwise commit.
 func (t *transaction) supersedes(ctx context.Context, l earlierLocation, earlier Record) (bool, error) {
+	// A [TxStore] has one record per key, whatever the partition.
 	c := t.commit
-	if earlier.Claim == nil || l.key == c.Key && l.partition == c.Partition {
+	if earlier.Claim == nil || l.key == c.Key && (l.partition == c.Partition || t.pipeline.txs != nil) {
 		return false, nil
 	}
 

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
 )
 
 const defaultSeeds = 250
@@ -57,6 +59,18 @@ func TestEngine_UpholdsGuaranteesOnTxStore(t *testing.T) {
 			played.Add(1)
 			synctest.Test(t, func(t *testing.T) { playAndCheck(t, generate(seed)) })
 		})
+	}
+}
+
+// In these scenarios one copy of a message takes over its claim while another looks it up under both
+// partitions, and so sees one record in two states.
+func TestMigration_CopiesMeetAtAnExpiredClaim(t *testing.T) {
+	t.Parallel()
+
+	for _, seed := range []uint64{356, 1108, 1120} {
+		s := generate(seed)
+		require.True(t, s.claims, "the generator has changed: choose other seeds")
+		synctest.Test(t, func(t *testing.T) { playAndCheck(t, s) })
 	}
 }
 

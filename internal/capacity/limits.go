@@ -55,6 +55,14 @@ const (
 	headerBytes   = 300
 )
 
+// The worker's bounds on receiving ahead, as in worker/internal/flow.
+const (
+	aheadHorizon    = time.Second
+	aheadRoundTrips = 3
+	maxAheadPerSlot = 6
+	maxAheadBytes   = 8 << 20
+)
+
 // Write charges in request units. A replace costs two writes.
 const (
 	// DefaultWriteCharge is the charge for creating a 1 KB document in the templates' container:

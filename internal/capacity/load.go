@@ -20,7 +20,7 @@ const (
 )
 
 // A Load describes the traffic and the program that handles it. Outgoing, Claims, Handler, Hottest,
-// Filters and WriteCharge are optional; all other fields must be positive.
+// Filters, WriteCharge and DisableReceiveAhead are optional; all other fields must be positive.
 type Load struct {
 	// Rate is the peak and Average the monthly mean, in messages per second.
 	Rate, Average float64
@@ -38,7 +38,9 @@ type Load struct {
 	// Slots and Cores are per replica.
 	Slots int
 	Cores float64
-	Tier  Tier
+	// DisableReceiveAhead is true if a replica requests a message only for a free slot.
+	DisableReceiveAhead bool
+	Tier                Tier
 	// Hottest is the fraction of messages that share the busiest partition key.
 	Hottest float64
 	// Keep is the retention of stored documents.
@@ -59,18 +61,43 @@ func (l Load) LargestContent() int {
 	return documentLimit - firstBytes
 }
 
-// SlotTime returns how long a message occupies a slot: on average half of the receive call in
-// flight, then delivery, handler and commit, and at least two receive calls. Settlement needs no
-// slot. A claim adds a store round trip, and outgoing messages add a broker round trip.
+// SlotTime returns how long a message occupies a slot, including any time for which the slot waits
+// for it. That wait disappears if enough messages are received ahead. Settlement needs no slot.
 func (l Load) SlotTime() time.Duration {
-	t := l.Broker/2 + l.Broker + l.Handler + l.Store
+	shared := l.creditTime() * time.Duration(l.Slots) / time.Duration(l.Slots+l.ahead())
+	return max(l.runTime(), shared.Round(time.Microsecond))
+}
+
+// runTime returns the duration of the handler and its store calls. A claim adds a round trip.
+func (l Load) runTime() time.Duration {
 	if l.Claims {
-		t += l.Store
+		return l.Handler + 2*l.Store
 	}
+	return l.Handler + l.Store
+}
+
+// settleTime returns the duration of a settlement. Outgoing messages are sent first, together.
+func (l Load) settleTime() time.Duration {
 	if l.Outgoing > 0 {
-		t += l.Broker
+		return 2 * l.Broker
 	}
-	return max(t, 2*l.Broker)
+	return l.Broker
+}
+
+// creditTime returns how long a receive credit takes per message: on average half of the receive
+// call in flight, then delivery and the run, and at least two receive calls. Outgoing messages add
+// a broker round trip.
+func (l Load) creditTime() time.Duration {
+	return max(l.Broker/2+l.settleTime()+l.runTime(), 2*l.Broker)
+}
+
+// ahead returns how many messages a saturated replica receives beyond one per slot.
+func (l Load) ahead() int {
+	cover := min(aheadRoundTrips*l.settleTime(), aheadHorizon)
+	if l.DisableReceiveAhead || l.runTime()+cover <= l.creditTime() { // the worker sees no need for more
+		return 0
+	}
+	return min(int(time.Duration(l.Slots)*cover/l.runTime()), maxAheadPerSlot*l.Slots, maxAheadBytes/l.Size)
 }
 
 // ReplicaRate returns the messages per second of a saturated replica, and the limiting resource.

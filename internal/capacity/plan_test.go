@@ -30,6 +30,8 @@ func load(change func(*capacity.Load)) capacity.Load {
 			time.Hour,
 		Fill:        1,
 		WriteCharge: 5,
+
+		DisableReceiveAhead: true,
 	}
 	if change != nil {
 		change(&l)
@@ -66,6 +68,28 @@ func TestLoad_SlotTime(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, tt.want, load(tt.change).SlotTime()) })
+	}
+}
+
+func TestLoad_SlotTimeWhenReceivingAhead(t *testing.T) {
+	const ms = time.Millisecond
+	for name, tt := range map[string]struct {
+		change func(*capacity.Load)
+		want   time.Duration
+	}{
+		"the commit alone":          {func(*capacity.Load) {}, 28 * ms},
+		"claim":                     {func(l *capacity.Load) { l.Claims = true }, 56 * ms},
+		"outgoing messages":         {func(l *capacity.Load) { l.Outgoing = 3 }, 28 * ms},
+		"a slow handler gets none":  {func(l *capacity.Load) { l.Handler = time.Second }, 1040 * ms},
+		"six more for each slot":    {func(l *capacity.Load) { l.Broker = 140 * ms }, 280 * ms / 7},
+		"four large bodies":         {func(l *capacity.Load) { l.Slots, l.Size = 36, 2_000_000 }, 36 * ms},
+		"a broker beyond a horizon": {func(l *capacity.Load) { l.Broker = time.Second }, 2000 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := load(tt.change)
+			l.DisableReceiveAhead = false
+			require.Equal(t, tt.want, l.SlotTime())
+		})
 	}
 }
 

@@ -39,7 +39,7 @@ func content(size int) []byte { return fmt.Appendf(nil, `{"note":%q}`, strings.R
 
 // startLoad starts a worker that behaves as l describes.
 func (e *env) startLoad(l capacity.Load) (stop func()) {
-	c := worker.Config{Concurrency: l.Slots}
+	c := worker.Config{Concurrency: l.Slots, DisableReceiveAhead: l.DisableReceiveAhead}
 	if l.Claims {
 		c.Claim.Lease = time.Minute
 	}
@@ -114,30 +114,34 @@ func TestCapacity_PredictsChargeAndStorage(t *testing.T) {
 	}
 }
 
-// In simulated time only slots limit the rate. The model may underestimate it, but must not
-// overestimate it by much.
+// In simulated time only slots and credits limit the rate.
 func TestCapacity_PredictsRate(t *testing.T) {
 	simulation.Long(t)
 
 	const ms = time.Millisecond
 	for _, tt := range []struct {
 		store, broker, handler time.Duration
-		claims                 bool
+		claims, disabled       bool
+		outgoing               int
 		slots                  int
 	}{
-		{10 * ms, 20 * ms, 0, false, 16},
-		{20 * ms, 8 * ms, 0, false, 4},
-		{20 * ms, 8 * ms, 0, false, 24},
-		{20 * ms, 8 * ms, 0, true, 16},
-		{100 * ms, 20 * ms, 0, false, 16},
-		{10 * ms, 2 * ms, 0, false, 16},
-		{50 * ms, 50 * ms, 0, false, 16},
-		{10 * ms, 100 * ms, 0, false, 16},
-		{20 * ms, 8 * ms, 100 * ms, false, 16},
-		{20 * ms, 8 * ms, time.Second, false, 8},
+		{store: 10 * ms, broker: 20 * ms, slots: 16},
+		{store: 10 * ms, broker: 20 * ms, slots: 16, outgoing: 1},
+		{store: 20 * ms, broker: 8 * ms, slots: 4},
+		{store: 20 * ms, broker: 8 * ms, slots: 24},
+		{store: 20 * ms, broker: 8 * ms, slots: 16, claims: true},
+		{store: 100 * ms, broker: 20 * ms, slots: 16},
+		{store: 10 * ms, broker: 2 * ms, slots: 16},
+		{store: 50 * ms, broker: 50 * ms, slots: 16},
+		{store: 10 * ms, broker: 100 * ms, slots: 4},
+		{store: 20 * ms, broker: 8 * ms, slots: 16, handler: 100 * ms},
+		{store: 20 * ms, broker: 8 * ms, slots: 8, handler: time.Second},
+		{store: 10 * ms, broker: 20 * ms, slots: 16, disabled: true},
+		{store: 20 * ms, broker: 8 * ms, slots: 4, disabled: true},
+		{store: 10 * ms, broker: 100 * ms, slots: 16, disabled: true},
 	} {
-		name := fmt.Sprintf("store %v, broker %v, handler %v, claims %v, %d slots",
-			tt.store, tt.broker, tt.handler, tt.claims, tt.slots)
+		name := fmt.Sprintf("store %v, broker %v, handler %v, claims %v, %d outgoing, %d slots, ahead %v",
+			tt.store, tt.broker, tt.handler, tt.claims, tt.outgoing, tt.slots, !tt.disabled)
 
 		t.Run(name, func(t *testing.T) {
 			simulateEnv(t, latency{store: tt.store, broker: tt.broker}, func(t *testing.T, e *env) {
@@ -146,10 +150,13 @@ func TestCapacity_PredictsRate(t *testing.T) {
 				l.Broker = tt.broker
 				l.Handler = tt.handler
 				l.Claims = tt.claims
+				l.Outgoing = tt.outgoing
 				l.Slots = tt.slots
+				l.DisableReceiveAhead = tt.disabled
 				l.CPU = time.Nanosecond
 
-				messages := 50 * tt.slots
+				// The first tenth is not measured, and must cover the growth of the credits.
+				messages := 50 * tt.slots * int(min(1+tt.broker/(tt.store+tt.handler), 4))
 				for i := range messages {
 					e.send(newMessage(fmt.Sprint("order-", i), string(content(l.Size))))
 				}
@@ -162,7 +169,7 @@ func TestCapacity_PredictsRate(t *testing.T) {
 				predicted, _ := l.ReplicaRate()
 				ratio := predicted / measured
 				t.Logf("predicted/measured %.3f", ratio)
-				require.Greater(t, ratio, 0.75)
+				require.Greater(t, ratio, 0.9)
 				require.Less(t, ratio, 1.1)
 			})
 		})

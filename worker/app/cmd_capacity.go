@@ -74,6 +74,8 @@ Exit codes: 0 on success, 2 for an invalid flag.`,
 	add("broker", flagvalue.Duration(&l.Broker, time.Microsecond, time.Minute), "mean Service Bus latency")
 	add("handler", flagvalue.Duration(&l.Handler, 0, time.Hour), "mean handler duration")
 	add("slots", flagvalue.Int(&l.Slots, 1, 1000), "messages running at once per replica (WORKER_CONCURRENCY)")
+	c.Flags().BoolVar(&l.DisableReceiveAhead, "disable-receive-ahead", false,
+		"replicas do not receive ahead (WORKER_DISABLE_RECEIVE_AHEAD)")
 	add("cores", floatValue(&l.Cores, 64), "cores per replica; the templates offer 0.25, 0.5 and 1")
 	add("cpu-per-message", flagvalue.Duration(&l.CPU, time.Microsecond, time.Minute),
 		"CPU time per message, including the handler: cores in use divided by messages per second")

@@ -125,6 +125,15 @@ func TestCapacity_JSON(t *testing.T) {
 	require.NotContains(t, out, `"cost"`)
 }
 
+func TestCapacity_DisableReceiveAhead(t *testing.T) {
+	t.Parallel()
+	for disabled, want := range map[string]string{"false": " 10ms in a slot", "true": " 25ms in a slot"} {
+		code, out, errs := runCapacity(t, "--rate=5", "--disable-receive-ahead="+disabled)
+		require.Zero(t, code, errs)
+		require.Contains(t, out, want)
+	}
+}
+
 func TestCapacity_SizeUnits(t *testing.T) {
 	t.Parallel()
 	sizes := map[string]string{"900": "900", "900B": "900", "1.5KB": "1,500", "4 kib": "4,096", "0.1MB": "100,000"}

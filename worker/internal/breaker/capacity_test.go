@@ -43,10 +43,11 @@ func TestCapacity_PredictsSaturatedThroughput(t *testing.T) {
 		change   func(*capacity.Load)
 	}{
 		"3,000 replicas, a handler of 2 s": {3000, func(l *capacity.Load) { l.Handler = 2 * time.Second }},
-		"60 replicas, no handler":          {60, nil},
+		"40 replicas, no handler":          {40, nil},
+		"40 replicas, nothing ahead":       {40, func(l *capacity.Load) { l.DisableReceiveAhead = true }},
 		"100 replicas, four slots":         {100, func(l *capacity.Load) { l.Slots = 4 }},
 		"20 replicas, 64 slots":            {20, func(l *capacity.Load) { l.Slots = 64 }},
-		"100 replicas, a slow broker":      {100, func(l *capacity.Load) { l.Broker = 100 * time.Millisecond }},
+		"30 replicas, a slow broker":       {30, func(l *capacity.Load) { l.Broker = 100 * time.Millisecond }},
 		"100 replicas, a slow store":       {100, func(l *capacity.Load) { l.Store = 200 * time.Millisecond }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,7 +60,11 @@ func TestCapacity_PredictsSaturatedThroughput(t *testing.T) {
 				model := one * float64(tt.replicas)
 				f.run(12, 1.2*model)
 				t.Logf("model %.0f, simulated %.0f messages a second, ratio %.3f", model, f.rate(8), model/f.rate(8))
-				require.InEpsilon(t, f.rate(8), model, 0.06)
+				tolerance := 0.06
+				if !l.DisableReceiveAhead && l.Broker > l.Store+l.Handler {
+					tolerance = 0.12 // credits and tokens are both at their bound, and wait for each other
+				}
+				require.InEpsilon(t, f.rate(8), model, tolerance)
 			})
 		})
 	}

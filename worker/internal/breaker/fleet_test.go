@@ -5,18 +5,21 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/internal/capacity"
+	"github.com/orderworker/orderworker/worker/internal/flow"
 )
 
 // fleet is a discrete-event simulation of thousands of replicas, their queue, their scaler and the
 // store's physical partitions. It runs on one goroutine in a synctest bubble, so it is
 // deterministic. Each replica uses a real Breaker, whose private steps it calls because
-// [Breaker.Run] and [Breaker.Acquire] would block.
+// [Breaker.Run] and [Breaker.Acquire] would block, and a real [flow.Controller], which it asks only
+// for slots and tokens that are free.
 type fleet struct {
 	tb     testing.TB
 	load   capacity.Load
@@ -56,18 +59,36 @@ type message struct {
 type worker struct {
 	f                          *fleet
 	b                          *Breaker
-	used                       int
-	inFlight                   map[int64]bool
+	flow                       *flow.Controller
+	ahead                      int // as of the latest call of flow.Room
+	slots, tokens              pool
 	calling, stopping, probing bool
 	waiting                    []*job // for a permit
 }
 
+// A pool queues the steps that would block on a slot or a settlement token.
+type pool struct {
+	used    int
+	waiting []func()
+}
+
+// grant starts waiting steps while fewer than capacity are in use.
+func (p *pool) grant(capacity int) {
+	for p.used < capacity && len(p.waiting) > 0 {
+		step := p.waiting[0]
+		p.waiting = p.waiting[1:]
+		p.used++
+		step()
+	}
+}
+
 // job is one delivery.
 type job struct {
-	w     *worker
-	id    int32
-	began int
-	tries int
+	w      *worker
+	ticket *flow.Ticket
+	id     int32
+	began  int
+	tries  int
 }
 
 const (
@@ -111,11 +132,12 @@ func (f *fleet) run(seconds int, rate float64) {
 		f.most = max(f.most, len(f.queue))
 		if f.now%100 == 0 {
 			for _, w := range f.replicas {
-				f.busy += w.used
+				f.busy += w.slots.used
 			}
 		}
 
 		time.Sleep(time.Millisecond)
+		synctest.Wait() // for the controllers' timers
 	}
 }
 
@@ -170,12 +192,21 @@ func (f *fleet) feed() {
 // start adds n replicas.
 func (f *fleet) start(n int) {
 	for range n {
-		w := &worker{f: f, inFlight: map[int64]bool{}}
+		w := &worker{f: f}
+		w.flow = flow.New(flow.Config{
+			Concurrency:  f.load.Slots,
+			ReceiveAhead: !f.load.DisableReceiveAhead,
+			MaxParked:    math.MaxInt,
+			StoreRoom: func(inFlight, ahead int) int {
+				w.ahead = ahead
+				return w.b.Room(inFlight, ahead)
+			},
+		})
 		w.b = New(Config{
 			Failures: 5,
 			Capacity: f.load.Slots,
 			Backoff:  backoff.Policy{Base: time.Second, Max: 30 * time.Second, Floor: time.Second / 8},
-			InFlight: func(message int64) bool { return w.inFlight[message] },
+			InFlight: w.flow.Has,
 			Notify:   func(Change) {},
 		})
 		w.b.recordProbe(Report{Response: Responded})
@@ -196,7 +227,7 @@ func (f *fleet) stop(n int) {
 
 // receive makes a receive call for as many messages as there is room for, one call at a time.
 func (w *worker) receive() {
-	if w.calling || w.stopping || w.b.Room(w.used, 0) <= 0 {
+	if w.calling || w.stopping || w.flow.Room() <= 0 {
 		return
 	}
 	w.calling = true
@@ -210,7 +241,7 @@ func (w *worker) receive() {
 // deliver completes a receive call with up to n messages.
 func (w *worker) deliver(n int) {
 	f := w.f
-	n = min(n, len(f.queue), max(0, w.b.Room(w.used, 0)))
+	n = min(n, len(f.queue), max(0, w.flow.Room()))
 	ids := f.queue[:n]
 	f.queue = f.queue[n:]
 	f.after(f.latency(f.load.Broker), func() {
@@ -222,31 +253,53 @@ func (w *worker) deliver(n int) {
 				continue
 			}
 
-			j := &job{w: w, id: id, began: f.now}
-			w.used++
-			w.inFlight[int64(id)] = true
-			if f.load.Handler > 0 {
-				f.after(f.latency(f.load.Handler), j.commit)
-			} else {
-				j.commit()
-			}
+			j := &job{w: w, ticket: w.flow.Receive(int64(id), f.load.Size), id: id, began: f.now}
+			j.inSlot(j.handle)
 		}
 
 		w.receive()
 	})
 }
 
-// commit waits for a permit and calls the store.
+// inSlot runs step once the job has a slot.
+func (j *job) inSlot(step func()) {
+	w := j.w
+	w.slots.waiting = append(w.slots.waiting, func() {
+		j.ticket.Run(w.f.tb.Context(), nil, flow.Fresh)
+		step()
+	})
+	w.slots.grant(w.f.load.Slots)
+}
+
+// leaveSlot passes the job's slot on.
+func (j *job) leaveSlot() {
+	j.ticket.Pause()
+	j.w.slots.used--
+	j.w.slots.grant(j.w.f.load.Slots)
+}
+
+// handle runs the handler and commits.
+func (j *job) handle() {
+	if f := j.w.f; f.load.Handler > 0 {
+		f.after(f.latency(f.load.Handler), j.commit)
+		return
+	}
+	j.commit()
+}
+
+// commit calls the store, or gives up its slot to wait for a permit.
 func (j *job) commit() {
 	w := j.w
 	switch p, ok := w.b.TryAcquire(int64(j.id)); {
 	case ok:
 		j.call(p, 0)
 	case w.stopping:
+		j.leaveSlot()
 		j.abandon()
 	default:
 		w.waiting = append(w.waiting, j)
 		w.count(j, 1)
+		j.leaveSlot()
 		w.watch()
 	}
 }
@@ -267,11 +320,13 @@ func (j *job) call(p Permit, refused int) {
 		case f.throughput == 0 || *left >= f.units:
 			*left -= f.units
 			j.w.b.Report(p, Report{Response: Wrote})
+			j.leaveSlot()
 			j.complete()
 		case refused < sdkRetries:
 			f.after(f.retryAfter(), func() { j.call(p, refused+1) })
 		default:
 			j.w.b.Report(p, Report{Response: Unavailable, RetryAfter: time.Duration(f.retryAfter()) * time.Millisecond})
+			j.leaveSlot()
 			j.pause()
 		}
 
@@ -295,26 +350,45 @@ func (j *job) pause() {
 	case j.w.stopping, f.messages[j.id].deliveries < maxDelivered && held > hold:
 		j.abandon()
 	default:
-		f.after(max(wait, f.retryAfter()), j.commit)
+		f.after(max(wait, f.retryAfter()), func() { j.inSlot(j.commit) })
 	}
 }
 
-// release frees the slot.
-func (j *job) release() {
-	j.w.used--
-	delete(j.w.inFlight, int64(j.id))
+// settle calls settled once the broker has responded to a settlement.
+func (j *job) settle(settled func()) {
+	w := j.w
+	w.tokens.waiting = append(w.tokens.waiting, func() {
+		j.ticket.Settle()
+		w.f.after(w.f.latency(w.f.load.Broker), func() {
+			j.ticket.Close()
+			settled()
+			w.tokens.used--
+			w.grantTokens()
+			w.receive()
+		})
+	})
+	w.grantTokens()
+}
+
+// grantTokens starts one settlement at a time, because each may lower the number of tokens.
+func (w *worker) grantTokens() {
+	for len(w.tokens.waiting) > 0 {
+		w.flow.Room()
+		if w.tokens.used >= w.f.load.Slots+w.ahead {
+			return
+		}
+		w.tokens.grant(w.tokens.used + 1)
+	}
 }
 
 func (j *job) abandon() {
-	j.release()
-	j.w.f.queue = append(j.w.f.queue, j.id)
+	f := j.w.f
+	j.settle(func() { f.queue = append(f.queue, j.id) })
 }
 
-// complete settles the message without its slot.
 func (j *job) complete() {
 	f := j.w.f
-	j.release()
-	f.after(f.latency(f.load.Broker), func() {
+	j.settle(func() {
 		require.False(f.tb, f.messages[j.id].done, "a message is completed twice")
 		f.messages[j.id].done = true
 		f.done++
@@ -328,7 +402,7 @@ func (w *worker) changed() {
 	w.waiting = nil
 	for _, j := range waiting {
 		w.count(j, -1)
-		j.commit()
+		j.inSlot(j.commit)
 	}
 	w.watch()
 	w.receive()
@@ -355,7 +429,7 @@ func (w *worker) watch() {
 		if state == Open {
 			b.recordProbe(Report{Response: Responded})
 		} else {
-			b.endIdleTrial(w.used)
+			b.endIdleTrial(w.flow.Credits().InUse())
 		}
 		w.changed()
 	})

@@ -47,8 +47,9 @@ func forwardBytes(from, to net.Conn, d time.Duration) {
 
 // throttledNetwork limits the combined download bandwidth of its connections.
 type throttledNetwork struct {
-	e    *env
-	rate int // bytes per second
+	e     *env
+	rate  int           // bytes per second
+	delay time.Duration // of every byte towards the broker
 
 	mu   sync.Mutex
 	free time.Time // when the queued bytes will have been transferred
@@ -83,7 +84,7 @@ func (network *throttledNetwork) client() (*azservicebus.Client, error) {
 				}
 
 				near, far := net.Pipe()
-				go forwardBytes(far, conn, 0)
+				go forwardBytes(far, conn, network.delay)
 				go network.forwardBytes(conn, far)
 				return near, nil
 			},

@@ -15,6 +15,7 @@ import (
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/storetest"
 )
 
 const (
@@ -36,11 +37,9 @@ func (e *env) timeRuns() (exceeded *atomic.Bool) {
 		}
 
 		if strings.HasPrefix(m.MessageID, "slow") {
-			time.Sleep(slowRun)
-		} else {
-			time.Sleep(quickRun)
+			return pausing(slowRun)(ctx, m)
 		}
-		return order(ctx, m)
+		return pausing(quickRun)(ctx, m)
 	})
 	return exceeded
 }
@@ -193,6 +192,102 @@ func TestReceiveAhead_StopSpendsNoDelivery(t *testing.T) {
 	}
 }
 
+// Limited bandwidth spreads a batch, so that some messages are always in transit.
+func TestReceiveAhead_StopAwaitsMessagesInTransit(t *testing.T) {
+	t.Parallel()
+
+	for _, after := range []int{300, 311} {
+		bubble(t, servicebus.Queue{}, func(e *env) {
+			e.timeRuns()
+			e.enqueue("quick", 700)
+			network := &throttledNetwork{e: e, rate: 400_000, delay: brokerRoundTrip}
+			w := e.startWithBroker(retryConfig(false), worker.NewBroker(network.client, "orders"))
+			require.Greater(e, e.mostUnstored(700, after), defaultSlots)
+
+			e.stop(w)
+			require.Zero(e, e.counts().Locked)
+			require.Zero(e, e.ops(history.Abandon))
+		})
+	}
+}
+
+// The client cannot return a message without spending a delivery, so this is the price of a stop
+// just after the messages have turned slow or the store has failed.
+func TestReceiveAhead_StopReturnsTheRestOnce(t *testing.T) {
+	simulation.Long(t)
+	t.Parallel()
+
+	for _, next := range []string{"slow", "outage"} {
+		bubble(t, servicebus.Queue{}, func(e *env) {
+			e.timeRuns()
+			c := retryConfig(false)
+			c.DrainTimeout = slowRun
+			e.enqueue("quick", 500)
+			e.enqueue(next, 200)
+			w := e.startDistant(c, brokerRoundTrip)
+
+			e.mostUnstored(700, 490)
+			if next == "outage" {
+				e.store.Down(&worker.UnavailableError{Cause: context.DeadlineExceeded})
+			}
+			time.Sleep(time.Second)
+			e.stop(w)
+			require.Zero(e, e.counts().Locked)
+			require.Positive(e, e.ops(history.Abandon))
+			require.LessOrEqual(e, e.ops(history.Abandon), 7*defaultSlots)
+
+			e.store.Up()
+			e.start(c)
+			e.awaitStored(5*time.Minute, 700)
+			require.Equal(e, 2, e.maxDeliveries())
+		})
+	}
+}
+
+// A stop or a crash would dead-letter or discard such messages instead of returning them.
+func TestReceiveAhead_SkipsMessagesThatCannotBeReturned(t *testing.T) {
+	t.Parallel()
+
+	for name, q := range map[string]servicebus.Queue{
+		"short time to live": {MaxDeliveryCount: 10, DefaultMessageTimeToLive: time.Minute},
+		"two deliveries":     {MaxDeliveryCount: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, q, func(e *env) {
+				e.timeRuns()
+				c := retryConfig(false)
+				c.MaxDeliveryCount = q.MaxDeliveryCount
+				e.enqueue("quick", 200)
+				e.startDistant(c, brokerRoundTrip)
+
+				require.LessOrEqual(e, e.mostUnstored(200, 200), defaultSlots)
+			})
+		})
+	}
+}
+
+// Taking credits back needs a new connection, and costs any message in transit a delivery.
+func TestReceiveAhead_BurstsKeepTheConnection(t *testing.T) {
+	simulation.Long(t)
+	t.Parallel()
+
+	bubble(t, servicebus.Queue{}, func(e *env) {
+		const bursts, size = 6, 200
+		e.timeRuns()
+		e.startDistant(retryConfig(false), brokerRoundTrip)
+		for i := range bursts {
+			time.Sleep(3 * time.Second)
+			e.enqueue(fmt.Sprint("quick-", i), size)
+			require.Greater(e, e.mostUnstored((i+1)*size, (i+1)*size), defaultSlots)
+		}
+		require.LessOrEqual(e, e.ops(history.Connect), 3, "at the start, after one pause, and to scan for deferrals")
+
+		time.Sleep(10 * time.Second)
+		e.enqueue("slow", 60)
+		require.LessOrEqual(e, e.mostUnstored(bursts*size+60, bursts*size+60), defaultSlots)
+	})
+}
+
 func TestReceiveAhead_EndsWithAStoreOutage(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
@@ -259,4 +354,77 @@ func TestLineup_MessageThatKillsTheProcessIsDeadLetteredAlone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// lineUp starts a worker, and returns as soon as it has n messages that are on their last delivery
+// after a crash. setUp runs before they arrive.
+func (e *env) lineUp(prefix string, n int, setUp func()) *running {
+	e.Helper()
+	e.enqueue(prefix, n)
+
+	client, err := e.client()
+	require.NoError(e, err)
+	crashing, err := client.NewReceiverForQueue("orders", nil)
+	require.NoError(e, err)
+	received, err := crashing.ReceiveMessages(e.Context(), n, nil)
+	require.NoError(e, err)
+	require.Len(e, received, n)
+	require.NoError(e, client.Close(e.Context()))
+
+	c := retryConfig(false)
+	c.MaxDeliveryCount = 2
+	w := e.start(c)
+	e.enqueue("warm", 2*defaultSlots)
+	e.awaitStored(10*time.Second, 2*defaultSlots)
+	setUp()
+
+	for e.ops(history.LockExpired) < n {
+		time.Sleep(200 * time.Millisecond)
+	}
+	time.Sleep(100 * time.Millisecond)
+	return w
+}
+
+func TestLineup_StopFinishesItsMessages(t *testing.T) {
+	t.Parallel()
+
+	bubble(t, servicebus.Queue{MaxDeliveryCount: 2}, func(e *env) {
+		e.timeRuns()
+		e.stop(e.lineUp("quick", 40, func() {}))
+
+		require.Empty(e, e.deadLetters())
+		require.True(e, e.drained())
+	})
+}
+
+// An unreadableStore fails the lookup with which a redelivery begins, while it is down.
+type unreadableStore struct {
+	storetest.Store
+
+	down atomic.Bool
+}
+
+func (s *unreadableStore) Find(ctx context.Context, partition, documentID string) (worker.Record, error) {
+	if s.down.Load() {
+		return worker.Record{}, &worker.UnavailableError{Cause: context.DeadlineExceeded}
+	}
+	return s.Store.Find(ctx, partition, documentID)
+}
+
+func TestLineup_OutlastsAStoreOutage(t *testing.T) {
+	t.Parallel()
+
+	bubble(t, servicebus.Queue{MaxDeliveryCount: 2}, func(e *env) {
+		e.timeRuns()
+		store := &unreadableStore{Store: e.store.Store}
+		e.store.Store = store
+		e.lineUp("slow", 4, func() { store.down.Store(true) })
+		time.Sleep(2 * time.Second)
+		store.down.Store(false)
+
+		e.awaitStored(time.Minute, 2*defaultSlots+1)
+		time.Sleep(3*slowRun - time.Second)
+		require.False(e, e.drained(), "they ran together")
+		e.await(time.Minute, "drained", e.drained)
+	})
 }

@@ -28,8 +28,7 @@ type delivery struct {
 	crashes *crashCounter // nil unless crashes are counted
 	ticket  *flow.Ticket
 	job     Job
-	// leaveLineup lets the next message of the [lineup] run. It may be called repeatedly.
-	leaveLineup func()
+	place   chan struct{} // in the [lineup], or nil
 
 	note      waitlist.Note
 	heldSince time.Time // see [policy.Facts.HeldSince]
@@ -52,7 +51,9 @@ func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, ticket *
 	d.note, _ = waitlist.ParseNote(d.sequence, m.ApplicationProperties[PropertyRetry])
 	d.note.Sequence = d.sequence
 	d.ticket = ticket
-	d.leaveLineup = func() {}
+	if !d.spare() || policy.Life(d.expires, d.received) <= 0 {
+		ticket.Fragile()
+	}
 	return d
 }
 
@@ -123,11 +124,11 @@ func (d *delivery) attempt(ctx context.Context) policy.Action {
 
 		switch plan := d.plan(passes); plan.Action {
 		case policy.Hold:
-			d.leaveLineup()
+			d.yieldLineup()
 			// The message keeps its credit, because new messages could not be committed either.
 			due = backoff.SleepUnless(ctx, d.c.stop, plan.Wait)
 		case policy.Retry, policy.Delay:
-			d.leaveLineup()
+			d.yieldLineup()
 			due = d.wait(ctx, plan.Action)
 		case policy.Expire:
 			d.job.Interrupt(d.expired())
@@ -162,7 +163,7 @@ func (d *delivery) pass(ctx context.Context) {
 	}
 
 	priority := flow.Fresh
-	if d.ticket.Parked() || d.recalled() {
+	if (d.ticket.Parked() || d.recalled()) && d.place == nil { // shutdown would return a retry unprocessed
 		priority = flow.Retried
 	}
 	if err := d.acquireSlot(ctx, priority); err != nil {

@@ -69,8 +69,8 @@ func (c *Consumer) shutdown(loops *sync.WaitGroup, forceStop context.CancelCause
 	begun := time.Now()
 	c.health.set(partStopping, "the worker is stopping")
 
-	// 1. Stop the loops and withdraw link credit, so no new message starts. A pending receive call
-	// gets a moment for messages in transit.
+	// 1. Stop the loops and withdraw link credit, so no new message starts. Messages in transit
+	// get a moment to arrive.
 	c.stopLoops(loops)
 
 	// 2. Drain in-flight messages, renewing their locks. Waiting messages are abandoned only now:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/worker/internal/policy"
 )
 
 // lineUpFor is how long a message waits for the others that were locked together with it.
@@ -25,20 +26,21 @@ type lineup struct {
 }
 
 // join adds a message. The lowest rank goes first.
-func (l *lineup) join(rank int64) (leave func()) {
-	left := make(chan struct{})
-
+func (l *lineup) join(rank int64) (place chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.places[left] = rank
 
-	return sync.OnceFunc(func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+	place = make(chan struct{})
+	l.places[place] = rank
+	return place
+}
 
-		delete(l.places, left)
-		close(left)
-	})
+func (l *lineup) leave(place chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	delete(l.places, place)
+	close(place)
 }
 
 // before returns the channel of the message directly before a rank, or nil if there is none.
@@ -66,7 +68,7 @@ func (d *delivery) lineUp(ctx context.Context) {
 	if deliveries%2 == 0 {
 		rank = -rank
 	}
-	d.leaveLineup = c.lineup.join(rank)
+	d.place = c.lineup.join(rank)
 
 	d.ticket.Park()
 	if !backoff.SleepUnless(ctx, c.stop, lineUpFor) {
@@ -81,5 +83,23 @@ func (d *delivery) lineUp(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// yieldLineup leaves the lineup before a wait, unless the message still has to run and waits for
+// what the others would wait for too. They would then all run together.
+func (d *delivery) yieldLineup() {
+	s := d.job.Status()
+	shared := s.Cause == policy.CauseInProgress || s.Cause == policy.CauseUnavailable && !d.rejected
+	if s.Runs > 0 || !shared {
+		d.leaveLineup()
+	}
+}
+
+// leaveLineup lets the next message run, if this one has a place.
+func (d *delivery) leaveLineup() {
+	if d.place != nil {
+		d.c.lineup.leave(d.place)
+		d.place = nil
 	}
 }

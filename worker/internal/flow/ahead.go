@@ -15,6 +15,8 @@ const (
 	// maxAheadPerSlot and maxAheadBytes bound what a worker holds when its messages turn slow.
 	maxAheadPerSlot = 6
 	maxAheadBytes   = 8 << 20
+	// maxAheadPause is the longest pause between bursts through which the extra credits are kept.
+	maxAheadPause = time.Minute
 )
 
 // ahead counts the credits beyond one per slot. They keep messages in transit while the slots are
@@ -22,7 +24,8 @@ const (
 //
 // The count rises by one when a message is settled, and falls by one when a credit is returned. So
 // it never takes back a credit that the broker already has, which would cost a new connection. Only
-// a worker that settles nothing for a whole horizon loses all at once. It is safe for concurrent use.
+// a worker that settles nothing for longer than its patience loses all at once. It is safe for
+// concurrent use.
 type ahead struct {
 	slots     int
 	rateLimit float64
@@ -40,6 +43,9 @@ type ahead struct {
 	roundTrip time.Duration
 	// size follows the largest bodies at once, and smaller ones gradually.
 	size int64
+	// patience is how long a pause may last. paused is when the latest longer one began.
+	patience time.Duration
+	paused   time.Time
 }
 
 // snapshot returns the credits in use and the extra credits at one instant.
@@ -85,9 +91,20 @@ func (a *ahead) finished(running, settling time.Duration) {
 
 	a.setLocked(a.extra + 1)
 	if !a.watched {
-		a.watched = true
-		time.AfterFunc(aheadHorizon, a.expire)
+		a.watchLocked()
 	}
+}
+
+// watchLocked schedules expire. If the credits were needed again soon after they last expired, it
+// waits out such pauses from now on, or every burst would cost a connection.
+func (a *ahead) watchLocked() {
+	a.patience = aheadHorizon
+	if pause := time.Since(a.paused); pause < maxAheadPause {
+		a.patience = min(2*pause, maxAheadPause)
+	}
+
+	a.watched = true
+	time.AfterFunc(a.patience, a.expire)
 }
 
 // wantedLocked returns how many extra credits the current rate needs.
@@ -115,10 +132,11 @@ func (a *ahead) setLocked(extra int) {
 	a.settling.resize(a.slots + extra) // as many messages leave per round trip as arrive
 }
 
-// expire takes back the extra credits if no message was settled for a horizon.
+// expire takes back the extra credits if a pause has outlasted the patience.
 func (a *ahead) expire() {
 	a.mu.Lock()
-	left := aheadHorizon - time.Since(a.settled[len(a.settled)-1])
+	last := a.settled[len(a.settled)-1]
+	left := a.patience - time.Since(last)
 	had := a.extra > 0
 	a.watched = had && left > 0
 	if a.watched {
@@ -127,6 +145,9 @@ func (a *ahead) expire() {
 		return
 	}
 
+	if had {
+		a.paused = last
+	}
 	a.setLocked(0)
 	a.mu.Unlock()
 	if had {

@@ -42,6 +42,10 @@ func (f *Controller) Receive(sequence int64, size int) *Ticket {
 	return t
 }
 
+// Fragile records that a stop or a crash might end the message for good. No messages are received
+// ahead on its account, because they are likely to be the same.
+func (t *Ticket) Fragile() { t.measured = false }
+
 // Run waits for a slot, unless the ticket has one. It returns false if ctx ends or stop is closed
 // first.
 func (t *Ticket) Run(ctx context.Context, stop <-chan struct{}, p Priority) bool {

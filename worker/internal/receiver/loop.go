@@ -35,6 +35,11 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 	r.contacted = time.Now()
 
 	for ctx.Err() == nil {
+		if r.overdrawn() {
+			r.collect(start)
+			r.withdrawCredit()
+		}
+
 		n, _ := r.room()
 		if n <= 0 && !r.idle(ctx) {
 			continue
@@ -66,9 +71,6 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 			r.silence(ctx, l)
 			continue
 		case interrupted:
-			if ctx.Err() == nil && l.credit > max(r.config.Room(), r.config.Concurrency) {
-				r.withdrawCredit() // it was issued to receive ahead, and the next messages may be slow
-			}
 			continue
 		case returnedEarly:
 			if r.linkLost(begun) {
@@ -77,6 +79,29 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 		}
 
 		failures = r.handleFailure(ctx, l, failures, err)
+	}
+
+	if failures == 0 { // otherwise the call would reconnect, and issue new credit
+		r.collect(start)
+	}
+}
+
+// overdrawn reports whether the broker has credit that was issued to receive ahead, and for which
+// there is no room any more.
+func (r *Receiver) overdrawn() bool {
+	return r.last != nil && r.last.credit > r.config.Concurrency && r.last.credit > r.config.Room()
+}
+
+// collect receives against the outstanding credit for up to [StopGrace], and requests no more. If
+// the credit were withdrawn at once, messages in transit would stay locked until their locks expire.
+func (r *Receiver) collect(start func([]*azservicebus.ReceivedMessage, *Link)) {
+	ctx, cancel := context.WithTimeout(context.Background(), StopGrace)
+	defer cancel()
+
+	for l := r.last; l != nil && l.credit > 0 && r.Uses(l) && ctx.Err() == nil; {
+		if messages, _ := r.call(ctx, start, l, l.credit); len(messages) == 0 {
+			return
+		}
 	}
 }
 
@@ -213,8 +238,7 @@ const (
 	// batchWindow is how long the client collects further messages after the first. A longer window
 	// fills batches better under light load, but adds latency.
 	batchWindow = 2 * time.Millisecond
-	// StopGrace is how long a receive call continues after shutdown begins. If it were cancelled
-	// immediately, messages in transit would stay locked until their locks expire.
+	// StopGrace is how long messages in transit are awaited when receiving stops.
 	StopGrace = 250 * time.Millisecond
 )
 
@@ -248,26 +272,7 @@ func (r *Receiver) receive(
 	defer watcher.Wait()
 	defer close(done)
 
-	call := func(ctx context.Context) ([]*azservicebus.ReceivedMessage, error) {
-		l.calls.Add(1)
-		defer l.calls.Add(-1)
-
-		// A retired link may already be closing, and the client would block this call until it has.
-		if supervise.Closed(l.retired) {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}
-
-		options := &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: batchWindow}
-		return l.client.ReceiveMessages(ctx, n, options)
-	}
-	late := func(messages []*azservicebus.ReceivedMessage, _ error) { r.config.Late(messages) }
-	messages, err := supervise.Call(rctx, r.config.Pool, r.config.Stuck, call, late)
-
-	l.credit = max(n, l.credit) - len(messages)
-	r.measureBatch(messages, l)
-	start(messages, l)
-
+	messages, err := r.call(rctx, start, l, n)
 	switch {
 	case len(messages) > 0:
 		l.attached.Store(true)
@@ -295,6 +300,36 @@ func (r *Receiver) receive(
 	return returnedEarly, nil
 }
 
+// call makes one receive call for n messages, and starts those that arrive.
+func (r *Receiver) call(
+	ctx context.Context,
+	start func([]*azservicebus.ReceivedMessage, *Link),
+	l *Link,
+	n int,
+) ([]*azservicebus.ReceivedMessage, error) {
+	call := func(ctx context.Context) ([]*azservicebus.ReceivedMessage, error) {
+		l.calls.Add(1)
+		defer l.calls.Add(-1)
+
+		// A retired link may already be closing, and the client would block this call until it has.
+		if supervise.Closed(l.retired) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+
+		options := &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: batchWindow}
+		return l.client.ReceiveMessages(ctx, n, options)
+	}
+	late := func(messages []*azservicebus.ReceivedMessage, _ error) { r.config.Late(messages) }
+	messages, err := supervise.Call(ctx, r.config.Pool, r.config.Stuck, call, late)
+
+	l.credit = max(n, l.credit) - len(messages)
+	r.measureBatch(messages, l)
+	start(messages, l)
+
+	return messages, err
+}
+
 // interrupt cancels a receive call on shutdown, when the link is retired, or when capacity drops
 // below the number requested. It returns when done is closed.
 func (r *Receiver) interrupt(
@@ -319,13 +354,7 @@ func (r *Receiver) interrupt(
 			return
 		case <-changed:
 		case <-ctx.Done():
-			timer := time.NewTimer(StopGrace)
-			defer timer.Stop()
-			select {
-			case <-done:
-			case <-timer.C:
-				cancel()
-			}
+			cancel()
 			return
 		}
 	}

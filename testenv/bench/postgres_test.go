@@ -69,10 +69,9 @@ func (d *database) exec(t *testing.T, sql string, args ...any) {
 func (d *database) verify(t *testing.T, messages int) {
 	var orders, recorded int
 	err := d.direct.Pool().QueryRow(t.Context(), `
-		SELECT count(*), count(DISTINCT message_id) FILTER (WHERE
-			EXISTS (SELECT FROM inbox i WHERE i.message_id = o.message_id) OR
-			EXISTS (SELECT FROM orderworker.inbox i WHERE i.id = o.message_id))
-		FROM orders o`).Scan(&orders, &recorded)
+		SELECT (SELECT count(*) FROM orders), count(DISTINCT message_id)
+		FROM orders JOIN (SELECT message_id FROM inbox UNION ALL SELECT message_id FROM orderworker.inbox) i
+		USING (message_id)`).Scan(&orders, &recorded)
 
 	require.NoError(t, err)
 	require.Equal(t, messages, orders, "orders")
@@ -88,7 +87,7 @@ func (d *database) fillInbox(t *testing.T, w workload) {
 
 	d.exec(t, `
 		INSERT INTO orderworker.inbox (id, consumer, message_id, written_at, released, record)
-		SELECT id, '', id, now(), false, json_build_object('padding', repeat('x', 200))
+		SELECT '~for.orderworker.' || id, 'orderworker', id, now(), false, json_build_object('padding', repeat('x', 200))
 		FROM generate_series(1, $1::int) n, concat(n % $2::int, '-', md5(n::text)) id`,
 		w.inbox, w.messages)
 

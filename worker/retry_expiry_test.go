@@ -217,3 +217,26 @@ func TestExpiry_CrowdedWorkerLosesNothing(t *testing.T) {
 		require.Len(e, e.deadLetters(), 40)
 	})
 }
+
+func TestExpiry_HeldMessagesCommitAfterARejectingStoreRecovers(t *testing.T) {
+	t.Parallel()
+
+	for _, failure := range []error{
+		&worker.UnavailableError{Cause: errors.New("down")},
+		&worker.UncertainError{Cause: errors.New("no response")},
+	} {
+		for _, n := range []int{1, 3, 8} {
+			bubble(t, servicebus.Queue{DefaultMessageTimeToLive: 2 * time.Hour}, func(e *env) {
+				e.startWarm(retryConfig(false))
+
+				// The store passes its probes, so every message becomes a suspect.
+				e.store.OnCommit(func(int, worker.Commit) *storetest.Fault { return &storetest.Fault{Err: failure} })
+				e.enqueue("order", n)
+				time.Sleep(25 * time.Minute)
+
+				e.store.Up()
+				e.awaitStored(20*time.Minute, n)
+			})
+		}
+	}
+}

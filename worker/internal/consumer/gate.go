@@ -131,7 +131,7 @@ func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 	d.crashes.suspend(ctx)
 
 	wait := ctx
-	if d.spare() && !d.job.Status().Claimed {
+	if d.spare() && !d.job.Status().Claimed && policy.Life(d.expires, time.Now()) == policy.MaxHold {
 		var cancel context.CancelFunc
 		wait, cancel = context.WithDeadline(ctx, d.heldSince.Add(c.config.Policy.HoldLimit(d.message.DeliveryCount)))
 		defer cancel()

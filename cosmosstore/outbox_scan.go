@@ -19,8 +19,10 @@ import (
 const (
 	// outboxQuery filters on a path that only unsent outboxes have, so with that path indexed its
 	// cost does not depend on the size of the container.
-	outboxQuery    = "SELECT * FROM c WHERE c.outbox.unsent = true"
-	outboxPageSize = 100
+	outboxQuery = "SELECT * FROM c WHERE c.outbox.unsent = true"
+	// outboxPageSize is large because all relays together send no faster than one of them lists.
+	// The service ends a page at 4 MB.
+	outboxPageSize = 1000
 
 	// pageAttempts and pageRetryDelay apply on top of the SDK's retries, which can all fall into
 	// the same second of exhausted throughput.

@@ -88,22 +88,26 @@ func (s *Store) Pending(ctx context.Context, _, documentID string) (worker.Unsen
 }
 
 const (
-	scanPageSize    = 100
+	// A scan begins with minScanPage rows. If they are small it reads more at a time, up to about
+	// scanPageBytes, because all relays together send no faster than one of them lists.
+	minScanPage     = 100
+	maxScanPage     = 1000
+	scanPageBytes   = 4 << 20
 	scanPageTimeout = 30 * time.Second
 )
 
 // ScanOutboxes implements [worker.OutboxScanner]. Every scan starts over: a cursor would skip the
 // commits that finish out of order.
 func (s *Store) ScanOutboxes(ctx context.Context) iter.Seq2[worker.Unsent, error] {
-	page := func(after string) ([]worker.Unsent, error) {
+	page := func(after string, limit int) ([]worker.Unsent, error) {
 		ctx, cancel := context.WithTimeout(ctx, scanPageTimeout)
 		defer cancel()
-		return s.outboxes(ctx, selectOutbox+`WHERE expires_at IS NULL AND id > $1 ORDER BY id LIMIT $2`, after, scanPageSize)
+		return s.outboxes(ctx, selectOutbox+`WHERE expires_at IS NULL AND id > $1 ORDER BY id LIMIT $2`, after, limit)
 	}
 
 	return func(yield func(worker.Unsent, error) bool) {
-		for after := ""; ; {
-			found, err := page(after)
+		for after, limit := "", minScanPage; ; {
+			found, err := page(after, limit)
 			if err != nil {
 				yield(worker.Unsent{}, err)
 				return
@@ -115,11 +119,23 @@ func (s *Store) ScanOutboxes(ctx context.Context) iter.Seq2[worker.Unsent, error
 				}
 				after = u.DocumentID
 			}
-			if len(found) < scanPageSize {
+			if len(found) < limit {
 				return
 			}
+			limit = nextScanPage(found)
 		}
 	}
+}
+
+// nextScanPage returns how many rows to read after a full page.
+func nextScanPage(last []worker.Unsent) int {
+	size := 0
+	for _, u := range last {
+		for _, m := range slices.Concat(u.Messages, u.Omitted) {
+			size += len(m.Line)
+		}
+	}
+	return min(max(scanPageBytes/(size/len(last)+1), minScanPage), maxScanPage)
 }
 
 // Overdue implements [worker.Outbox].

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"iter"
 	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -19,6 +21,20 @@ const (
 	// visit every partition of the store.
 	overduePageSize = 500
 	overdueTimeout  = 2 * time.Minute
+
+	// windowOutboxes and windowBytes bound the outboxes that a sweep holds in memory.
+	windowOutboxes = 1000
+	windowBytes    = 8 << 20
+	// maxLostRaces in one window show that another relay is at work there. A single one may be due
+	// to a session or an operator.
+	maxLostRaces = 3
+	// sendsPerSlot lets a relay keep up with its replica's intake. An outbox takes three round
+	// trips, to be taken up, sent and deleted, and an incoming message holds its slot for one.
+	sendsPerSlot = 3
+	// While a destination is down, a relay sweeps up to outageSweeps times per interval, as long as
+	// that lists no more than outageListing outboxes.
+	outageSweeps  = 4
+	outageListing = 5000
 )
 
 // An outboxRelay sends the messages that no delivery sent. It does not need the incoming message,
@@ -37,47 +53,51 @@ func (r outboxRelay) run(ctx context.Context) {
 		return
 	}
 
-	for backoff.Sleep(ctx, c.SweepEvery/2+rand.N(c.SweepEvery)) {
-		r.sweep(ctx)
+	for pause := c.SweepEvery; backoff.Sleep(ctx, pause/2+rand.N(pause+1)); {
+		pause = r.sweep(ctx).pause()
 	}
 }
 
-// sweep sends every idle outbox and reports those that remain.
-func (r outboxRelay) sweep(ctx context.Context) {
-	var remaining outboxBacklog
-	var sends errgroup.Group
-	sends.SetLimit(r.concurrency)
+// sweep sends the idle outboxes and reports those that remain.
+func (r outboxRelay) sweep(ctx context.Context) *outboxSweep {
+	s := &outboxSweep{relay: r}
+	s.sends.SetLimit(sendsPerSlot * r.concurrency)
 
+	var window []Unsent
+	size := 0
 	after := r.outboxes.config.SweepAfter
 	for u, err := range r.scan(ctx) {
 		if ctx.Err() != nil {
 			break
 		}
 
+		s.listed++
+		s.outage = s.outage || r.outboxes.dispatcher.AnyDown(u.destinations())
 		switch {
 		case err != nil:
 			r.observe(Event{Kind: EventSweepFailed, Err: err})
-		case u.Idle < after:
+		case u.Idle >= after:
+			window = append(window, u)
+			size += u.size()
+		case u.Age >= after:
 			// Another relay or a session is retrying it, which must not hide it from the alert.
-			if u.Age >= after {
-				remaining.add(u, errors.New(cmp.Or(u.LastError, "another attempt to send is in progress")))
-			}
-		case r.outboxes.dispatcher.AnyDown(u.destinations()):
-			// Wait for the probe. Otherwise the scan would skip the backlog while it is in flight.
-			remaining.add(u, r.send(ctx, u))
-		default:
-			sends.Go(func() error {
-				remaining.add(u, r.send(ctx, u))
-				return nil
-			})
+			s.remaining.add(u, errors.New(cmp.Or(u.LastError, "another attempt to send is in progress")))
+		}
+
+		if len(window) == windowOutboxes || size >= windowBytes {
+			s.sendWindow(ctx, window)
+			window = nil
+			size = 0
 		}
 	}
-	_ = sends.Wait() // failures are in remaining
+	s.sendWindow(ctx, window)
+	_ = s.sends.Wait() // failures are in remaining
 
-	if remaining.count > 0 && ctx.Err() == nil {
-		r.oldest.record(time.Now(), remaining.oldest)
-		r.observe(Event{Kind: EventWaiting, Lag: remaining.oldest, Messages: remaining.count, Err: remaining.cause})
+	if left := &s.remaining; left.count > 0 && ctx.Err() == nil {
+		r.oldest.record(time.Now(), left.oldest)
+		r.observe(Event{Kind: EventWaiting, Lag: left.oldest, Messages: left.count, Err: left.cause})
 	}
+	return s
 }
 
 // scan yields every unsent outbox, through Overdue if the store is not an [OutboxScanner].
@@ -123,22 +143,91 @@ func (r outboxRelay) overdue(ctx context.Context, idle time.Duration, wanted fun
 	})
 }
 
-// send relays one outbox. It returns nil if another relay got there first.
-func (r outboxRelay) send(ctx context.Context, u Unsent) error {
+// An outboxSweep is one pass of a relay over the store.
+type outboxSweep struct {
+	relay     outboxRelay
+	sends     errgroup.Group
+	remaining outboxBacklog
+	// sent and skipped are true once an outbox was sent, or left to another relay without a try.
+	sent, skipped atomic.Bool
+	// listed counts the outboxes found, and outage is true if a destination of one was down.
+	listed int
+	outage bool
+}
+
+// pause returns the mean wait before the next sweep.
+func (s *outboxSweep) pause() time.Duration {
+	every := s.relay.outboxes.config.SweepEvery
+	switch {
+	case s.skipped.Load() && s.sent.Load():
+		// A new listing shows what the others have left. A relay that sent nothing waits, so a
+		// stale listing cannot make it spin.
+		return 0
+	case s.outage:
+		// The replicas can share a backlog only if they notice the recovery at about the same time.
+		return every / time.Duration(min(max(outageListing/s.listed, 1), outageSweeps))
+	}
+	return every
+}
+
+// sendWindow starts to send consecutive outboxes of a scan. All relays list them in the same order,
+// so each begins at a random one and has a stretch to itself until it reaches that of another.
+func (s *outboxSweep) sendWindow(ctx context.Context, window []Unsent) {
+	if len(window) == 0 {
+		return
+	}
+
+	var lost atomic.Int64
+	start := rand.N(len(window))
+	for _, u := range slices.Concat(window[start:], window[:start]) {
+		switch {
+		case ctx.Err() != nil:
+			return
+		case s.relay.outboxes.dispatcher.AnyDown(u.destinations()):
+			// Wait for the probe. Otherwise the sweep would skip the backlog while it is in flight.
+			s.remaining.add(u, s.send(ctx, u, &lost))
+		default:
+			s.sends.Go(func() error {
+				s.remaining.add(u, s.send(ctx, u, &lost))
+				return nil
+			})
+		}
+	}
+}
+
+// send relays one outbox, and counts the lost races of its window. It returns nil if the outbox is
+// left to another relay.
+func (s *outboxSweep) send(ctx context.Context, u Unsent, lost *atomic.Int64) error {
+	r := s.relay
 	if err := r.outboxes.dispatcher.Blocked(u.destinations()); err != nil {
 		return err
+	}
+	if lost.Load() >= maxLostRaces {
+		s.skipped.Store(true)
+		return nil
 	}
 
 	sent, err := r.outboxes.relay(ctx, u)
 	if _, moved := errors.AsType[*StateMovedError](err); moved {
+		lost.Add(1)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 
+	s.sent.Store(true)
 	r.observe(Event{Kind: EventRelayed, DocumentID: sent.DocumentID, Messages: len(sent.Messages)})
 	return nil
+}
+
+// size returns the bytes of the messages that u holds.
+func (u Unsent) size() int {
+	n := 0
+	for _, m := range slices.Concat(u.Messages, u.Omitted) {
+		n += len(m.Line)
+	}
+	return n
 }
 
 // outboxBacklog summarises the outboxes that a sweep left unsent.

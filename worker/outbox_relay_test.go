@@ -3,6 +3,8 @@ package worker_test
 import (
 	"context"
 	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -128,5 +130,73 @@ func TestRelay_RemembersUnrecordedSends(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		require.Len(e, e.arrivedAt("stock"), 4, "no resend after the send is recorded")
 		e.stop(other)
+	})
+}
+
+// contestedOutbox loses every race for the orders whose IDs start with "contested".
+type contestedOutbox struct{ *storetest.Faulty }
+
+func (c contestedOutbox) TakeUp(ctx context.Context, u worker.Unsent) (worker.Unsent, error) {
+	if strings.HasPrefix(u.DocumentID, "contested") {
+		return u, &worker.StateMovedError{Document: u.DocumentID}
+	}
+	return c.Faulty.TakeUp(ctx, u)
+}
+
+func TestRelay_LostRacesStarveNoOutbox(t *testing.T) {
+	t.Parallel()
+
+	outboxBubble(t, func(e *env) {
+		e.store = storetest.NewFaulty(contestedOutbox{e.store})
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
+		c := sending(e)
+		c.Concurrency = 1
+		e.start(c)
+		e.enqueue("contested", 20)
+		e.enqueue("free", 20)
+		e.await(time.Minute, "drained", e.drained)
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
+
+		e.await(6*time.Hour, "the free ones sent", func() bool { return len(e.arrivedAt("stock")) == 40 })
+	})
+}
+
+// sweptOutbox counts the sweeps of a relay.
+type sweptOutbox struct {
+	*storetest.Faulty
+	sweeps *atomic.Int64
+}
+
+func (s sweptOutbox) Overdue(
+	ctx context.Context, idle time.Duration, limit int, wanted func(worker.Unsent) bool,
+) ([]worker.Unsent, error) {
+	if idle == 0 {
+		s.sweeps.Add(1)
+	}
+	return s.Faulty.Overdue(ctx, idle, limit, wanted)
+}
+
+func TestRelay_SweepsMoreOftenOnlyDuringAnOutage(t *testing.T) {
+	t.Parallel()
+
+	outboxBubble(t, func(e *env) {
+		var sweeps atomic.Int64
+		perHour := func() int64 {
+			time.Sleep(5 * time.Minute)
+			sweeps.Store(0)
+			time.Sleep(time.Hour)
+			return sweeps.Load()
+		}
+
+		e.store = storetest.NewFaulty(sweptOutbox{e.store, &sweeps})
+		e.start(sending(e))
+		require.InDelta(e, 60, perHour(), 15, "idle")
+
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Disabled))
+		e.enqueue("order", 3)
+		require.InDelta(e, 240, perHour(), 30, "outage")
+
+		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
+		require.InDelta(e, 60, perHour(), 15, "recovered")
 	})
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/policy"
 	"github.com/orderworker/orderworker/worker/internal/receiver"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
-	"github.com/orderworker/orderworker/worker/internal/waitlist"
 )
 
 // A Deferrer is a client that can defer messages. It mirrors worker.DeferringReceiver.
@@ -31,6 +30,8 @@ const (
 	// A scan peeks scanPage messages per second. Each costs one of the Standard tier's 1,000
 	// credits per second.
 	scanPage = 50
+	// scanYield is about how many seconds a scan that slows down waits before each page.
+	scanYield = 10
 	// adoptGrace bounds the head start of the replica that deferred a message.
 	adoptGrace = 10 * time.Second
 	// fetchTimeout bounds one peek or receive, including connection setup.
@@ -53,6 +54,10 @@ type deferrals struct {
 	partitioned atomic.Bool
 	// front is the highest sequence number received.
 	front atomic.Int64
+	// streak sets the pace of recalls. See [policy.RecallPause].
+	streak atomic.Int64
+	// contested is true if a streak has ended since the scan's last page.
+	contested atomic.Bool
 
 	// expected is closed by expect, once deferral is on or a deferred message has been seen.
 	expected chan struct{}
@@ -115,6 +120,7 @@ func (f *deferrals) scanLoop(ctx context.Context) {
 			f.c.engine.Observe(Event{Kind: EventRetryScanFailed, Err: err})
 		}
 		scans.Took = time.Since(began)
+		scans.Adopted = f.c.waiting.Adopted()
 
 		if !supervise.Closed(f.expected) {
 			f.connection.Disconnect() // a namespace has a quota of connections
@@ -155,7 +161,7 @@ func (f *deferrals) scan(ctx context.Context) error {
 			if note, ok := deferredNote(m); ok {
 				found = true
 				f.expect()
-				f.c.waiting.Adopt(waiterOf(m, note), adoptGrace/10+rand.N(adoptGrace))
+				f.c.waiting.Adopt(waiterOf(m, note), headStart())
 			}
 		}
 
@@ -163,10 +169,26 @@ func (f *deferrals) scan(ctx context.Context) error {
 			f.c.waiting.Prune(began)
 			return nil
 		}
-		if !backoff.Sleep(ctx, time.Duration(len(page))*time.Second/scanPage) {
+		if !f.awaitPage(ctx, len(page)) {
 			return ctx.Err()
 		}
 	}
+}
+
+// headStart returns how long a due message is left to the replica that deferred it.
+func headStart() time.Duration { return adoptGrace/10 + rand.N(adoptGrace) }
+
+// awaitPage paces a scan that has just peeked n messages. It slows down while recalls are queued,
+// since it could only add to them, and after a contested recall, since another replica is then
+// working on the same page. It returns false if ctx ends first.
+func (f *deferrals) awaitPage(ctx context.Context, n int) bool {
+	backoff.Sleep(ctx, time.Duration(n)*time.Second/scanPage)
+
+	contested := f.contested.Swap(false)
+	for left := scanYield/2 + rand.N(scanYield); left > 0 && (contested || f.c.waiting.Queued() >= scanPage); left-- {
+		backoff.Sleep(ctx, time.Second)
+	}
+	return ctx.Err() == nil
 }
 
 // inBacklog reports whether the broker has yet to deliver a message, in which case nothing beyond
@@ -174,71 +196,6 @@ func (f *deferrals) scan(ctx context.Context) error {
 func (f *deferrals) inBacklog(m *azservicebus.ReceivedMessage) bool {
 	receiving := time.Since(f.c.health.lastMessage()) < policy.ScanPause
 	return receiving && m.State == azservicebus.MessageStateActive && SequenceOf(m) > f.front.Load()
-}
-
-// recallLoop receives deferred messages as they fall due, while the store is available.
-func (f *deferrals) recallLoop(ctx, work context.Context) {
-	c := f.c
-	var recalls sync.WaitGroup
-	defer recalls.Wait()
-
-	for ctx.Err() == nil {
-		changed := c.flow.Changed()
-		if c.flow.MayRecall(f.credits) {
-			if m, ok := c.waiting.Next(); ok {
-				f.credits.Take()
-				recalls.Go(func() { f.recall(work, m) })
-				continue
-			}
-		}
-
-		select {
-		case <-c.waiting.Ready():
-		case <-f.credits.Freed():
-		case <-changed:
-		case <-time.After(policy.ScanPause): // a parked message may have made room
-		case <-ctx.Done():
-		}
-	}
-}
-
-// recall receives and starts one deferred message. It takes one per call, because the broker fails
-// a whole call if any of its messages is unavailable.
-func (f *deferrals) recall(work context.Context, m waitlist.Message) {
-	defer f.credits.Free()
-
-	c := f.c
-	peeked, err := f.peekOne(work, m.Sequence)
-	note, ok := deferredNote(peeked)
-	switch {
-	case err != nil:
-		c.waiting.Postpone(m, policy.ScanPause)
-		return
-	case !ok:
-		c.waiting.Forget(m.Sequence)
-		return
-	case note.Due.After(time.Now()) && (!m.Early || note.LastFailure.After(m.LastFailure)):
-		c.waiting.Schedule(waiterOf(peeked, note)) // another replica has retried it
-		return
-	}
-
-	received, _ := f.fetch(work, func(ctx context.Context, c receiver.Client) ([]*azservicebus.ReceivedMessage, error) {
-		deferring, ok := c.(Deferrer)
-		if !ok {
-			return nil, errCannotDefer
-		}
-		return deferring.ReceiveDeferredMessages(ctx, []int64{m.Sequence}, nil)
-	})
-	if len(received) == 0 { // even "not found" may only mean that another replica has it locked
-		c.waiting.Postpone(m, policy.ScanPause)
-		return
-	}
-
-	received[0].State = azservicebus.MessageStateDeferred
-	c.start(work, received, nil, func(sequence int64, size int) *flow.Ticket {
-		f.credits.Take()
-		return c.flow.Admit(sequence, size, f.credits.Free)
-	})
 }
 
 // peekOne returns the message with a sequence number, or nil if it is gone.

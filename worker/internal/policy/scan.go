@@ -7,6 +7,9 @@ const (
 	// Long scans pause longer, up to maxScanPause.
 	ScanPause    = 30 * time.Second
 	maxScanPause = 10 * time.Minute
+	// adoptedRest lengthens the pause for each message of another replica. Every replica scans
+	// them all, so the cost would otherwise grow with the number of replicas.
+	adoptedRest = 300 * time.Millisecond
 
 	// A worker that expects none scans after firstCheck, and then at growing intervals: the
 	// replicas that it replaces defer their waiting messages as they stop.
@@ -24,6 +27,8 @@ type Scans struct {
 	// Count is the number of scans so far, and Took the duration of the last.
 	Count int
 	Took  time.Duration
+	// Adopted is the number of known messages that other replicas deferred.
+	Adopted int
 }
 
 // Pause returns the wait before the next scan.
@@ -32,7 +37,7 @@ func (s Scans) Pause() time.Duration {
 	case s.Expected && s.Count == 0:
 		return 0
 	case s.Expected:
-		return min(ScanPause+2*s.Took, maxScanPause)
+		return min(ScanPause+2*s.Took+time.Duration(s.Adopted)*adoptedRest, maxScanPause)
 	}
 
 	pause := firstCheck

@@ -13,6 +13,7 @@ func TestScans_Pause(t *testing.T) {
 	for scans, want := range map[Scans]time.Duration{
 		{Expected: true}: 0,
 		{Expected: true, Count: 9, Took: time.Second}: 32 * time.Second,
+		{Expected: true, Count: 1, Adopted: 100}:      time.Minute,
 		{Expected: true, Count: 1, Took: time.Hour}:   10 * time.Minute,
 		{}:                                 10 * time.Second,
 		{Count: 1}:                         40 * time.Second,

@@ -62,6 +62,8 @@ type entry struct {
 	timer *time.Timer     // while deferred
 	group *group          // nil unless an outage may be to blame
 	probe bool
+	// adopted is true if another replica deferred the message, and will recall it if it is alive.
+	adopted bool
 }
 
 func (e *entry) set(s state) {
@@ -80,7 +82,7 @@ type List struct {
 
 	mu        sync.Mutex
 	entries   map[int64]*entry
-	due       []*entry
+	due       dueQueue
 	groups    map[Scope]*group
 	successes map[Scope]time.Time // when the latest successful run began
 	clock     time.Time
@@ -193,6 +195,7 @@ func (l *List) Schedule(m Message) {
 	l.mu.Lock()
 	defer l.unlock()
 
+	l.entryLocked(m.Sequence).adopted = false
 	l.reviewLocked(l.scheduleLocked(m, time.Until(m.Due)))
 }
 
@@ -201,8 +204,13 @@ func (l *List) Postpone(m Message, d time.Duration) {
 	l.mu.Lock()
 	defer l.unlock()
 
+	// Only a probe goes back to its due time. The end of an outage still applies to the others.
+	if !m.Early || l.entryLocked(m.Sequence).probe {
+		d = max(time.Until(m.Due), d)
+	}
+
 	m.misses++ // another replica may hold it, so prefer other probes
-	l.scheduleLocked(m, max(time.Until(m.Due), d))
+	l.scheduleLocked(m, d)
 }
 
 // Adopt schedules a deferred message that a scan found. Another replica may have scheduled it too,
@@ -222,6 +230,20 @@ func (l *List) Adopt(m Message, grace time.Duration) {
 		return
 	}
 
+	l.adoptLocked(m, grace)
+}
+
+// Cede returns a message from [List.Next] that another replica has deferred again, like
+// [List.Adopt].
+func (l *List) Cede(m Message, grace time.Duration) {
+	l.mu.Lock()
+	defer l.unlock()
+
+	l.adoptLocked(m, grace)
+}
+
+func (l *List) adoptLocked(m Message, grace time.Duration) {
+	l.entryLocked(m.Sequence).adopted = true
 	l.reviewLocked(l.scheduleLocked(m, max(time.Until(m.Due), 0)+grace))
 }
 
@@ -250,7 +272,7 @@ func (l *List) scheduleLocked(m Message, after time.Duration) *entry {
 
 func (l *List) queueLocked(e *entry) {
 	e.set(due)
-	l.due = append(l.due, e)
+	l.due.push(e)
 	select {
 	case l.ready <- struct{}{}:
 	default:
@@ -281,16 +303,46 @@ func (l *List) Next() (Message, bool) {
 	l.mu.Lock()
 	defer l.unlock()
 
-	for len(l.due) > 0 {
-		e := l.due[0]
-		l.due[0] = nil
-		l.due = l.due[1:]
-		if e.state == due {
-			e.set(running)
-			return e.Message, true
+	return take(l.due.pop())
+}
+
+// Take is like [List.Next] for the message with the given sequence number.
+func (l *List) Take(sequence int64) (Message, bool) {
+	l.mu.Lock()
+	defer l.unlock()
+
+	return take(l.entries[sequence])
+}
+
+func take(e *entry) (Message, bool) {
+	if e == nil || e.state != due {
+		return Message{}, false
+	}
+
+	e.set(running)
+	return e.Message, true
+}
+
+// Queued returns at least the number of messages that [List.Next] has ready.
+func (l *List) Queued() int {
+	l.mu.Lock()
+	defer l.unlock()
+
+	return l.due.len()
+}
+
+// Adopted returns how many of the messages other replicas deferred.
+func (l *List) Adopted() int {
+	l.mu.Lock()
+	defer l.unlock()
+
+	n := 0
+	for _, e := range l.entries {
+		if e.adopted {
+			n++
 		}
 	}
-	return Message{}, false
+	return n
 }
 
 // Forget removes a message, unless a newer delivery of it is waiting.
@@ -311,6 +363,32 @@ func (l *List) Prune(began time.Time) {
 	for _, e := range l.entries {
 		if e.state == deferred && e.since.Before(began) {
 			l.removeLocked(e)
+		}
+	}
+}
+
+// PruneBetween removes the deferred messages between two sequence numbers, exclusive, where a peek
+// that began at the given time found none.
+func (l *List) PruneBetween(low, high int64, began time.Time) {
+	l.mu.Lock()
+	defer l.unlock()
+
+	prune := func(e *entry) {
+		if e != nil && (e.state == deferred || e.state == due) && e.since.Before(began) {
+			l.removeLocked(e)
+		}
+	}
+
+	if high-low < int64(len(l.entries)) { // most gaps are short, and the list may be long
+		for sequence := low + 1; sequence < high; sequence++ {
+			prune(l.entries[sequence])
+		}
+		return
+	}
+
+	for sequence, e := range l.entries {
+		if low < sequence && sequence < high {
+			prune(e)
 		}
 	}
 }

@@ -1,0 +1,138 @@
+package consumer
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/worker/internal/flow"
+	"github.com/orderworker/orderworker/worker/internal/policy"
+	"github.com/orderworker/orderworker/worker/internal/receiver"
+	"github.com/orderworker/orderworker/worker/internal/waitlist"
+)
+
+// recallLoop receives deferred messages as they fall due, while the store is available.
+func (f *deferrals) recallLoop(ctx, work context.Context) {
+	c := f.c
+	var recalls sync.WaitGroup
+	defer recalls.Wait()
+
+	var last time.Time
+	for ctx.Err() == nil {
+		changed := c.flow.Changed()
+		if c.flow.MayRecall(f.credits) {
+			if m, ok := c.waiting.Next(); ok {
+				if time.Since(last) > policy.RecallIdle {
+					f.streak.Store(0)
+				}
+				last = time.Now()
+
+				f.credits.Take()
+				recalls.Go(func() { f.recall(work, m) })
+				backoff.Sleep(ctx, policy.RecallPause(f.streak.Load()))
+				continue
+			}
+		}
+
+		select {
+		case <-c.waiting.Ready():
+		case <-f.credits.Freed():
+		case <-changed:
+		case <-time.After(policy.ScanPause): // a parked message may have made room
+		case <-ctx.Done():
+		}
+	}
+}
+
+// recall receives and starts one deferred message: m, or the next in the queue if m is gone.
+func (f *deferrals) recall(work context.Context, m waitlist.Message) {
+	defer f.credits.Free()
+
+	var received *azservicebus.ReceivedMessage
+	if due, ok := f.confirm(work, m); ok {
+		received = f.receive(work, due)
+	}
+
+	// Anything else is the work of another replica, or a failure such as throttling.
+	if received != nil && SequenceOf(received) == m.Sequence {
+		f.streak.Add(1)
+	} else {
+		f.streak.Store(0)
+		f.contested.Store(true)
+	}
+
+	if received != nil {
+		f.c.start(work, []*azservicebus.ReceivedMessage{received}, nil, f.admit)
+	}
+}
+
+func (f *deferrals) admit(sequence int64, size int) *flow.Ticket {
+	f.credits.Take()
+	return f.c.flow.Admit(sequence, size, f.credits.Free)
+}
+
+// confirm peeks m, because receiving spends a delivery, and returns the message to receive.
+//
+// If m is gone, the peek returns the next message in the queue. That one stands in for m, and those
+// in between are gone too, so a replica pays little for the messages that others have recalled.
+func (f *deferrals) confirm(ctx context.Context, m waitlist.Message) (waitlist.Message, bool) {
+	waiting := f.c.waiting
+	began := time.Now()
+	page, err := f.peek(ctx, m.Sequence, 1)
+	if err != nil {
+		waiting.Postpone(m, policy.ScanPause)
+		return m, false
+	}
+
+	next := int64(math.MaxInt64)
+	if len(page) > 0 {
+		next = SequenceOf(page[0])
+	}
+	if next != m.Sequence {
+		waiting.Forget(m.Sequence)
+		if f.partitioned.Load() { // a peek may have missed the others
+			return m, false
+		}
+		waiting.PruneBetween(m.Sequence, next, began)
+
+		var due bool
+		m, due = waiting.Take(next)
+		if !due {
+			return m, false
+		}
+	}
+
+	note, ok := deferredNote(page[0])
+	switch {
+	case !ok:
+		waiting.Forget(m.Sequence)
+		return m, false
+	case note.Due.After(time.Now()) && (!m.Early || note.LastFailure.After(m.LastFailure)):
+		waiting.Cede(waiterOf(page[0], note), headStart()) // another replica has retried it
+		return m, false
+	}
+	return m, true
+}
+
+// receive locks a deferred message, or postpones it and returns nil. It takes one per call, because
+// the broker fails a whole call if any of its messages is unavailable.
+func (f *deferrals) receive(ctx context.Context, m waitlist.Message) *azservicebus.ReceivedMessage {
+	received, _ := f.fetch(ctx, func(ctx context.Context, c receiver.Client) ([]*azservicebus.ReceivedMessage, error) {
+		deferring, ok := c.(Deferrer)
+		if !ok {
+			return nil, errCannotDefer
+		}
+		return deferring.ReceiveDeferredMessages(ctx, []int64{m.Sequence}, nil)
+	})
+	if len(received) == 0 { // even "not found" may only mean that another replica has it locked
+		f.c.waiting.Postpone(m, policy.ScanPause)
+		return nil
+	}
+
+	received[0].State = azservicebus.MessageStateDeferred
+	return received[0]
+}

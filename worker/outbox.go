@@ -21,7 +21,8 @@ type OutboxConfig struct {
 	// MaxMessageBytes is the message size limit of the destinations. Defaults to 256 KB, the limit
 	// of the Standard tier.
 	MaxMessageBytes int
-	// SweepEvery is how often the relay scans the store for unsent messages. Defaults to 1m.
+	// SweepEvery is how often the relay scans the store for unsent messages, and up to four times
+	// as often while a destination is down. Defaults to 1m.
 	SweepEvery time.Duration
 	// SweepAfter is how long an outbox must be idle before the relay sends it. It must exceed the
 	// time a delivery needs to send, or both would send it. Defaults to 1m.
@@ -68,7 +69,7 @@ type Outbox interface {
 type OutboxScanner interface {
 	// ScanOutboxes yields every unsent outbox once, in any order, with [Unsent.Idle] set. If part
 	// of the store cannot be read, it yields the rest and then one error. It bounds the duration of
-	// its own requests.
+	// its own requests. Relays collide least if every scan has the same order.
 	ScanOutboxes(ctx context.Context) iter.Seq2[Unsent, error]
 }
 

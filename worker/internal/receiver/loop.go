@@ -2,6 +2,7 @@ package receiver
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -253,7 +254,8 @@ func (r *Receiver) receive(
 		return interrupted, nil // even a cancelled call would issue credit
 	}
 
-	timeout := r.config.Silence
+	// Replicas fall silent together. Jitter keeps their peeks out of the same second.
+	timeout := r.config.Silence - rand.N(r.config.Silence/3+1)
 	if r.recheck {
 		timeout = min(recheckAfter, timeout)
 	}

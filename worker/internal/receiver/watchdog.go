@@ -146,23 +146,23 @@ func (r *Receiver) stalledAfter(seen peekResult) time.Duration {
 	return r.config.NotReceiving + r.config.HoldFor(seen.deliveries)
 }
 
-// scan peeks from the head of the queue. If that shows nothing, it goes on from where the previous
+// scan peeks the first page of the queue. If that shows nothing, it goes on from where the previous
 // scan ended, so that no number of deferred, scheduled or held messages hides a waiting one.
 func (r *Receiver) scan(ctx context.Context, l *Link) peekResult {
 	var head cursor
-	if seen, over := r.search(ctx, l, &head); over {
+	if seen, over := r.search(ctx, l, &head, 1); over {
 		return seen
 	}
 
 	r.depth.next = max(r.depth.next, head.next)
-	seen, _ := r.search(ctx, l, &r.depth)
+	seen, _ := r.search(ctx, l, &r.depth, peekPages)
 	return seen
 }
 
-// search advances c by up to peekPages pages, and reports whether that was conclusive. A message
+// search advances c by up to a number of pages, and reports whether that was conclusive. A message
 // that panics the client counts as waiting.
-func (r *Receiver) search(ctx context.Context, l *Link, c *cursor) (seen peekResult, over bool) {
-	for n := 0; n < peekPages && !over; n++ {
+func (r *Receiver) search(ctx context.Context, l *Link, c *cursor, pages int) (seen peekResult, over bool) {
+	for n := 0; n < pages && !over; n++ {
 		page, err := r.peek(ctx, l, c.next, peekPage)
 		switch {
 		case FaultOf(err) == brokerfault.Panic:

@@ -96,6 +96,8 @@ type recallTrial struct {
 	handling time.Duration
 	// midway and atEnd act on the replicas during the outage and as it ends.
 	midway, atEnd func(f *meteredFleet)
+	// scanning is true if the recovery includes every replica's first scan, whose cost varies.
+	scanning bool
 }
 
 type meteredFleet struct {
@@ -181,7 +183,7 @@ func TestDefer_TenReplicasRecallCheaply(t *testing.T) {
 		"slow handler": {err: errPayments, handling: time.Second},
 		"RetryAfter":   {err: worker.RetryAfter(15*time.Minute, errNoTaxRate)},
 		"deployment":   {err: errPayments, midway: (*meteredFleet).replace},
-		"late start":   {err: errPayments, atEnd: (*meteredFleet).replace},
+		"late start":   {err: errPayments, atEnd: (*meteredFleet).replace, scanning: true},
 		"half die":     {err: errPayments, atEnd: (*meteredFleet).killHalf},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -193,7 +195,11 @@ func TestDefer_TenReplicasRecallCheaply(t *testing.T) {
 			_, alone := tt.run(t, 1, messages)
 			outage, recovery := tt.run(t, 10, messages)
 
-			require.LessOrEqual(t, recovery.total, 2*alone.total)
+			limit := 2 * alone.total
+			if tt.scanning {
+				limit += alone.total
+			}
+			require.LessOrEqual(t, recovery.total, limit)
 			require.Less(t, max(alone.peak, outage.peak, recovery.peak), standardCredits)
 		})
 	}

@@ -61,6 +61,7 @@ func TestContract_InProcess(t *testing.T) {
 					Transactions: !ttl,
 					Predicates:   !ttl,
 					ClaimFlags:   !ttl,
+					NestedSteps:  !ttl,
 					Manifest:     true,
 					TTLDelay:     time.Second,
 					Remove:       remove,

@@ -48,6 +48,7 @@ func runContract(t *testing.T, store *pgstore.Store) {
 		WithoutDocuments: true,
 		TTL:              true,
 		ClaimFlags:       true,
+		NestedSteps:      true,
 		Manifest:         true,
 		Tx:               &contractWork,
 		RealTime:         !testing.Short(),

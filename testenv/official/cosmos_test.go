@@ -241,6 +241,7 @@ func TestStore_Contract(t *testing.T) {
 				Transactions: separate,
 				Predicates:   separate,
 				ClaimFlags:   separate,
+				NestedSteps:  separate,
 				Remove:       s.remove,
 			})
 		})

@@ -21,6 +21,7 @@ func TestStore_Contract(t *testing.T) {
 		WithoutDocuments: true,
 		TTL:              true,
 		ClaimFlags:       true,
+		NestedSteps:      true,
 		Manifest:         true,
 		Tx: &storetest.TxOptions{
 			Increment: func(ctx context.Context, m worker.Message, counter string) error {

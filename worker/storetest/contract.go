@@ -41,6 +41,8 @@ type Options struct {
 	Predicates bool
 	// ClaimFlags is true if the store keeps DeadLettered and OnceOnly of a [worker.ClaimRecord].
 	ClaimFlags bool
+	// NestedSteps is true if the store keeps Within of a [worker.Step].
+	NestedSteps bool
 	// Remove deletes a document by id, as another service would. For parts, see
 	// [identity.PartDocumentID]. If it is nil, the tests that need it are skipped.
 	Remove func(s worker.Store, documentID string)

@@ -41,6 +41,7 @@ func claimTests(o Options) []test {
 		{"a claim expires unless renewed", claims && o.waits(), renewsClaims},
 		{"an expired claim is taken over once", claims && o.waits(), takesClaimsOver},
 		{"a claim keeps its steps", o.Transactions || o.WithoutDocuments, keepsSteps},
+		{"a claim keeps its nested steps", o.NestedSteps, keepsNestedSteps},
 		{"a claim keeps its flags", o.ClaimFlags, keepsClaimFlags},
 	}
 }

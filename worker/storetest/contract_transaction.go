@@ -153,7 +153,6 @@ func keepsSteps(f *fixture) {
 	// Every write omits the ETag, as if the previous response had been lost.
 	for _, steps := range [][]worker.Step{
 		{{Name: "charge"}},
-		{{Name: "charge"}, {Name: "authorize", Within: "charge"}},
 		{{Name: "charge", Result: []byte(`12345678901234567890`)}, {Name: "mail", Result: []byte(`null`)}},
 	} {
 		c.Steps = steps
@@ -161,6 +160,16 @@ func keepsSteps(f *fixture) {
 		f.succeeds(err, "claim")
 		f.equal(steps, f.find(c).Steps, "the steps")
 	}
+}
+
+func keepsNestedSteps(f *fixture) {
+	c, _ := f.change("m", "p")
+	c.Claim = &worker.ClaimRecord{Number: 1, Lease: time.Minute}
+	c.Steps = []worker.Step{{Name: "charge"}, {Name: "authorize", Within: "charge"}}
+
+	_, err := f.store.Claim(f.ctx, c)
+	f.succeeds(err, "claim")
+	f.equal(c.Steps, f.find(c).Steps, "the steps")
 }
 
 func expiresChanges(f *fixture) {

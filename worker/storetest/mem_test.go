@@ -24,6 +24,7 @@ func TestMem_Contract(t *testing.T) {
 		Transactions: true,
 		Predicates:   true,
 		ClaimFlags:   true,
+		NestedSteps:  true,
 		Remove:       func(s worker.Store, id string) { s.(*storetest.Mem).Remove(id) },
 	})
 }
@@ -61,6 +62,10 @@ func (r released) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, e
 	c.Claim = new(*c.Claim)
 	c.Claim.DeadLettered = false
 	c.Claim.OnceOnly = false
+	c.Steps = slices.Clone(c.Steps)
+	for i := range c.Steps {
+		c.Steps[i].Within = ""
+	}
 	return r.Store.Claim(ctx, c)
 }
 

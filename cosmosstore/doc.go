@@ -62,8 +62,8 @@
 // so only the service clock matters. A claim with "released": true counts as no record.
 //
 // Unsent outgoing messages are kept in another document, of type outbox. It repeats the hash and
-// parameters, so the message is still deduplicated if its inbox record expires before they are
-// sent.
+// parameters, so a repeat that would store it again is still a duplicate if the inbox record has
+// expired.
 //
 // # How the stored format evolves
 //

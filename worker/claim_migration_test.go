@@ -316,3 +316,15 @@ func TestMigration_RedeliveryWaitsForLateWriteUnderEarlierSettings(t *testing.T)
 		b.requireBalance("a", 10)
 	})
 }
+
+func TestMigration_LookupFindsRecordUnderEarlierSettings(t *testing.T) {
+	t.Parallel()
+
+	withBank(t, func(b *bank) {
+		b.migratePartition(func() { b.process("1", booking(10)) })
+
+		_, record, err := b.replica(booking(10)).Lookup(b.Context(), walletMessage())
+		require.NoError(b, err)
+		require.NotEmpty(b, record.Attempt)
+	})
+}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -207,7 +208,9 @@ func encodeResult(name string, value any) ([]byte, error) {
 		detail := fmt.Sprintf("Step %q succeeded, but its result cannot be recorded: %v.", name, err)
 		return nil, &unresolvedError{detail}
 	}
-	return result, nil
+
+	// A RawMessage may not be UTF-8. The first run must get what a store returns to later ones.
+	return bytes.ToValidUTF8(result, []byte("\uFFFD")), nil
 }
 
 // saveIntent stores the intent to run a step. It fails after another store call has failed, because

@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -351,5 +352,25 @@ func TestResolve_RejectsAFindingAgainstARecordedResult(t *testing.T) {
 		require.Equal(b, worker.Created, p.Resolve(b.Context(), m, true, []byte(`10`)).Judgement)
 		b.requireBalance("a", 10)
 		b.requireCharges(1)
+	})
+}
+
+func TestOnce_EveryRunGetsTheSameTextIfItIsNotUTF8(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		var seen []string
+		h := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			name, err := worker.Once(ctx, m, "look up", func(context.Context) (json.RawMessage, error) {
+				return json.RawMessage("\"M\xfcller\""), nil
+			})
+			require.NoError(b, err)
+			seen = append(seen, string(name))
+			return worker.Effects{}, errors.New("next step failed")
+		}
+
+		b.process("1", h)
+		b.process("1", h)
+		require.Equal(b, []string{"\"M\uFFFDller\"", "\"M\uFFFDller\""}, seen)
 	})
 }

@@ -202,14 +202,28 @@ func (p *Pipeline) sharesPartitions() bool {
 	return p.config.Sessions || p.config.Admission.Partition.String() != admission.PartitionSource{}.String()
 }
 
-// Lookup returns a message's key and the record stored under it, even if the body is invalid. The
-// error is a [*reason.Refusal] if the message has no key, [ErrNotFound], or a store error.
+// Lookup returns a message's key and the record stored under it, even if the body is invalid. During
+// a migration's overlap, that may be its key under the previous settings. The error is a
+// [*reason.Refusal] if the message has no key, [ErrNotFound], or a store error.
 func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) (identity.Key, Record, error) {
+	unverified := p.manifest.verify(ctx)
 	key, partition, refusal := p.manifest.admitter().Key(m)
-	if refusal != nil {
+	switch {
+	case refusal != nil:
 		return identity.Key{}, Record{}, refusal
+	case unverified != nil:
+		return key, Record{}, unverified
 	}
-	record, err := p.find(ctx, partition, key.DocumentID())
+
+	t := &transaction{
+		pipeline: p,
+		earlier:  p.manifest.earlierLocations(m),
+		commit:   Commit{Key: key, DocumentID: key.DocumentID(), Partition: partition},
+	}
+	record, earlier, err := t.findRecord(ctx)
+	if earlier != nil {
+		key = earlier.key
+	}
 	return key, record, err
 }
 

@@ -31,12 +31,17 @@ type round struct {
 	sys     system
 	options tortureOptions
 	seed    uint64
-	stream  stream
 	started time.Time
+	// bursts is true if a [round.burst] precedes each kill and stop.
+	bursts bool
 	// request sends an HTTP request in the background.
 	request func(traffic.Message)
 
+	streamMu sync.Mutex
+	stream   stream // guarded by streamMu once messages are being sent
+
 	mu              sync.Mutex
+	endedAhead      int                       // kills and stops while a worker received ahead; guarded by mu
 	sent            map[int64]traffic.Message // by sequence number; guarded by mu
 	killed, stopped int                       // guarded by mu
 	exitErrs        error                     // guarded by mu
@@ -140,7 +145,7 @@ func (r *round) send(ctx context.Context) error {
 			return false, err
 		}
 		for due += float64(r.options.rate) * interval.Seconds(); due >= 1; due-- {
-			if err := r.sendOne(r.stream.Next()); err != nil {
+			if err := r.sendNext(); err != nil {
 				return false, err
 			}
 		}
@@ -148,6 +153,13 @@ func (r *round) send(ctx context.Context) error {
 	})
 
 	return err
+}
+
+// sendNext sends the next message of the stream.
+func (r *round) sendNext() error {
+	r.streamMu.Lock()
+	defer r.streamMu.Unlock()
+	return r.sendOne(r.stream.Next())
 }
 
 func (r *round) sendOne(m traffic.Message) error {
@@ -187,6 +199,10 @@ func (r *round) killLoop(ctx context.Context) error {
 			return nil
 		}
 
+		if err := r.prepareEnd(ctx); err != nil {
+			return err
+		}
+
 		var all []*process
 		for _, f := range r.fleets() {
 			alive, err := f.alive()
@@ -203,6 +219,21 @@ func (r *round) killLoop(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// prepareEnd makes workers receive ahead, if the round has bursts, and counts its successes.
+func (r *round) prepareEnd(ctx context.Context) error {
+	if !r.bursts {
+		return nil
+	}
+
+	ahead, err := r.burst(ctx)
+	if ahead {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.endedAhead++
+	}
+	return err
 }
 
 // outage waits, and then takes down a destination, the payment provider and the store in turn.

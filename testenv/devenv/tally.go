@@ -18,6 +18,7 @@ type tally struct {
 	completed, documents     int
 	deliveries, maxDelivery  int
 	killed, stopped, started int
+	endedAhead               int
 	faults, deferrals        int
 	requests, attempts       int
 	groups, largestGroup     int
@@ -70,6 +71,7 @@ func (t *tally) add(r *round, run traffic.Run, report history.Report) {
 	t.documents += len(run.Documents)
 	t.killed += r.killed
 	t.stopped += r.stopped
+	t.endedAhead += r.endedAhead
 	t.started += r.fleet.started
 	if r.next != nil {
 		t.started += r.next.started
@@ -100,7 +102,8 @@ func (t *tally) print(w io.Writer) {
 	fmt.Fprintf(w, "deliveries     %7d  at most %d of one message\n", t.deliveries, t.maxDelivery)
 	fmt.Fprintf(w, "deferrals      %7d\n", t.deferrals)
 	fmt.Fprintf(w, "faults         %7d\n", t.faults)
-	fmt.Fprintf(w, "workers        %7d  %d killed, %d stopped\n\n", t.started, t.killed, t.stopped)
+	fmt.Fprintf(w, "workers        %7d  %d killed, %d stopped, %d of these while one received ahead\n\n",
+		t.started, t.killed, t.stopped, t.endedAhead)
 	printReport(w, t.invariants)
 }
 

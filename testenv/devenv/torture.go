@@ -47,7 +47,8 @@ func newTorture(sys system) *cobra.Command {
 Several worker processes share one queue and are killed or restarted at random. Connections drop,
 responses are lost, and the store lags, throttles and has an outage. The time is split in four:
 
-  1. orderworker gets new, duplicate, conflicting and malformed orders.
+  1. orderworker gets new, duplicate, conflicting and malformed orders. A burst before each kill or
+     stop makes the workers receive ahead.
   2. shop also gets commands that change documents, and sends messages to a topic and to a queue
      that has an outage.
   3. shop claims each order and charges it at an HTTP provider that has an outage.
@@ -163,6 +164,8 @@ func (o tortureOptions) newRound(kind work, sys system, seed uint64) (*round, er
 	faults := randomFaults()
 	var p *provider
 	switch kind {
+	case creates:
+		r.bursts = true
 	case groups:
 		r.stream = traffic.NewContendedStream(seed, "t-")
 		faults = append(faults, commitLatency())

@@ -176,6 +176,21 @@ func (b *Broker) SetMute(m amqp.Mute) {
 	}
 }
 
+// MostUnsettled returns the largest number of messages that one receiver of a queue has been sent
+// and has not settled on its link.
+func (b *Broker) MostUnsettled(queue string) (most int, err error) {
+	s, err := b.find(queue)
+	if err != nil {
+		return 0, err
+	}
+
+	isReceiver := func(l *amqp.Link, n *node) bool { return n.kind == nodeEntity && n.store == s && l.PeerReceives() }
+	for _, l := range b.linksOf(s.entity, isReceiver) {
+		most = max(most, l.Unsettled())
+	}
+	return most, nil
+}
+
 // GrantCredit gives n link credits to every sender on a queue. See [Options.WithholdCredit].
 func (b *Broker) GrantCredit(queue string, n int) error {
 	s, err := b.find(queue)

@@ -158,6 +158,20 @@ func (l *Link) detachLocked(e *Error) {
 	s.conn.sendLocked(s.channel, &Detach{Handle: l.attach.Handle, Closed: true, Error: e})
 }
 
+// Unsettled returns how many deliveries on the link await a disposition.
+func (l *Link) Unsettled() (n int) {
+	c := l.session.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	for _, u := range l.session.unsettled {
+		if u.link == l {
+			n++
+		}
+	}
+	return n
+}
+
 // removeLocked removes the link, its unsettled deliveries and its queued frames.
 func (l *Link) removeLocked() {
 	s := l.session

@@ -40,7 +40,7 @@ func (c *checker) completionBlockedUntil(t trace) (until time.Duration) {
 
 // calm returns when the last fault and the last call that occupies a slot have ended.
 func (c *checker) calm() time.Duration {
-	calm := max(recoveryTime, c.incidentsEnd)
+	calm := max(recoveryTime, c.incidentsEnd, c.crashesEnd())
 	for _, m := range c.arrivals {
 		if m.failure() == dependencyHangs || m.failure() == callHangs {
 			calm = max(calm, m.failure().end()+hangTimeout)

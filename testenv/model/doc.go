@@ -20,8 +20,8 @@
 //
 //   - The specification: model, lines.
 //   - What a seed generates: scenario, program, message, focus, group, layout, perkey. A feature
-//     that is added to any scenario has one file: conversation, lifetime, overlap, stall, steps,
-//     stopped, unprotected.
+//     that is added to any scenario has one file: conversation, lifetime, overlap, rush, stall,
+//     steps, stopped, unprotected.
 //   - What runs it: world, arrival, replica, handler, reconcile, provider, client, operator,
 //     incident, migration, quiet.
 //   - What checks it: observation, stored, expiring, report, and a check file for each invariant.

@@ -85,7 +85,9 @@ func (u *run) handle(ctx context.Context) (worker.Effects, error) {
 
 	a, value := u.route.decide(u.read, u.amount)
 	u.replica.log(opRun, u.arrival, "", fmt.Sprintf("read %v: %s %d", u.read, a.verb, value))
+	done := u.occupy()
 	u.think()
+	done()
 	if u.arrival.failure() == slow {
 		time.Sleep(slowRun)
 	}
@@ -140,6 +142,8 @@ func (u *run) fail(ctx context.Context) error {
 	}
 
 	switch f {
+	case fatal:
+		return u.crash(ctx)
 	case poisonPanic:
 		panic(errGenerated)
 	case poisonError, passingError:

@@ -82,6 +82,7 @@ type failure string
 const (
 	poisonError     failure = "poison"
 	poisonPanic     failure = "panic"
+	fatal           failure = "kills the process"
 	passingError    failure = "error"
 	retryAfter      failure = "retry after"
 	unavailable     failure = "unavailable"
@@ -96,7 +97,7 @@ const (
 
 const slowRun = 3 * time.Second
 
-func (f failure) permanent() bool   { return f == poisonError || f == poisonPanic }
+func (f failure) permanent() bool   { return f == poisonError || f == poisonPanic || f == fatal }
 func (f failure) temporary() bool   { return f != "" && f != slow && !f.permanent() }
 func (f failure) leavesDoubt() bool { return f == responseLost || f == callHangs }
 

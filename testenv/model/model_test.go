@@ -86,6 +86,8 @@ func (s state) handle(r route, m *message) result {
 		return result{outcome: handlerError}
 	case m.failure() == poisonPanic:
 		return result{outcome: handlerPanic}
+	case m.failure() == fatal:
+		return result{outcome: deliveryLimit}
 	case a.verb == reject:
 		return result{outcome: rejectedWith(value)}
 	case a.verb == ignore:

@@ -40,6 +40,7 @@ type replica struct {
 
 	stop     context.CancelFunc
 	dead     atomic.Bool
+	running  atomic.Int32 // handlers
 	killed   chan struct{}
 	exited   chan struct{}
 	requests chan func(*worker.Committer)
@@ -49,7 +50,7 @@ type replica struct {
 }
 
 // optIns are the features in which replicas may differ.
-type optIns struct{ lookFirst, groupCommit, deferral, claims, inboxRecords bool }
+type optIns struct{ lookFirst, groupCommit, deferral, claims, inboxRecords, receiveAhead bool }
 
 // newReplica returns a process that runs nothing yet. The caller holds fleetMu.
 func (w *world) newReplica() *replica {
@@ -68,6 +69,7 @@ func (w *world) newReplica() *replica {
 			deferral:     enabled(w.deferral),
 			claims:       w.claims && (!w.claimsRollOut || enabled(true)),
 			inboxRecords: !embeds || w.mixedOptIns && !w.mixedRecords && d.percent(50),
+			receiveAhead: d.percent(85),
 		},
 		killed:   make(chan struct{}),
 		exited:   make(chan struct{}),
@@ -162,6 +164,7 @@ func (r *replica) config() worker.Config {
 		Admission:        r.admission(),
 	}
 
+	c.DisableReceiveAhead = !r.receiveAhead
 	if f.migration != noMigration {
 		c.Manifest.Source = queue
 	}

@@ -27,7 +27,7 @@ type scenario struct {
 
 type features struct {
 	replicas, concurrency, partitions int
-	lagMillis                         int
+	lagMillis, brokerMillis           int
 
 	sessions, outbox, lookFirst, deferral, claims, intervene bool
 	groupCommit, onceOnly, reconcilesSteps, elaborateSteps   bool
@@ -49,6 +49,7 @@ type features struct {
 	stopSessions             bool // at a dead letter, until the operator has removed it
 	conversations            bool // handlers reply, and send timeouts to their own queue
 	lifetimes                bool // messages have a short time to live
+	rush, crashes            bool // many messages arrive at once; one of them kills the process
 	longOutage               bool
 	stall                    stall
 	quietDay, recordsExpire  bool // a day passes at the end, and then senders repeat messages
@@ -61,7 +62,7 @@ func (f features) alwaysClaims() bool { return f.claims && !f.claimsRollOut }
 func (f features) faulty() bool { return f.storeFaults || f.losesLocks() }
 
 func (f features) losesLocks() bool {
-	return f.brokerFaults || f.restarts || f.migration != noMigration
+	return f.brokerFaults || f.restarts || f.crashes || f.migration != noMigration
 }
 
 // maxDeliveries is low unless faults use up deliveries, because retries dominate a seed's CPU time.
@@ -163,6 +164,7 @@ func generate(seed uint64) *scenario {
 	d.applyLongOutage(s)
 	d.applyShortOverlap(s)
 	d.applyLifetimes(s)
+	d.applyRush(s)
 
 	return s
 }
@@ -262,7 +264,7 @@ func (s *scenario) faults() []fault.Choice {
 		}
 	}
 
-	return choices
+	return append(choices, s.brokerLatency()...)
 }
 
 func (s *scenario) String() string {

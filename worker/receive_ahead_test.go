@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/internal/fixture/simulation"
+	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
@@ -426,5 +427,23 @@ func TestLineup_OutlastsAStoreOutage(t *testing.T) {
 		time.Sleep(3*slowRun - time.Second)
 		require.False(e, e.drained(), "they ran together")
 		e.await(time.Minute, "drained", e.drained)
+	})
+}
+
+// The credit of a transfer that never arrives stays outstanding, so a call for one message asks the
+// broker for nothing.
+func TestReceive_LostTransferDoesNotStallABacklog(t *testing.T) {
+	t.Parallel()
+
+	bubble(t, servicebus.Queue{}, func(e *env) {
+		var runs atomic.Int64
+		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			return pausing(time.Duration(runs.Add(1))*quickRun)(ctx, m) // no two end together
+		})
+		e.startWarm(worker.Config{Concurrency: 4})
+		e.faults.Add(fault.On(history.Lock).Times(1).After(fault.Action{Kind: fault.Silence}))
+		e.enqueue("quick", 20)
+
+		e.awaitStored(14*time.Second, 19)
 	})
 }

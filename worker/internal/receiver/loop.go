@@ -239,6 +239,8 @@ const (
 	// batchWindow is how long the client collects further messages after the first. A longer window
 	// fills batches better under light load, but adds latency.
 	batchWindow = 2 * time.Millisecond
+	// reviewEvery is how often a call that issued no credit checks whether there is room for more.
+	reviewEvery = time.Second
 	// StopGrace is how long messages in transit are awaited when receiving stops.
 	StopGrace = 250 * time.Millisecond
 )
@@ -268,9 +270,15 @@ func (r *Receiver) receive(
 	rctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 
+	// The credit of a lost transfer stays outstanding. A call for no more than that gets nothing.
+	var review <-chan time.Time
+	if n <= l.credit {
+		review = time.Tick(reviewEvery)
+	}
+
 	done := make(chan struct{})
 	var watcher sync.WaitGroup
-	watcher.Go(func() { r.interrupt(ctx, rctx, l, n, done, cancel) })
+	watcher.Go(func() { r.interrupt(ctx, rctx, l, n, review, done, cancel) })
 	defer watcher.Wait()
 	defer close(done)
 
@@ -333,11 +341,12 @@ func (r *Receiver) call(
 }
 
 // interrupt cancels a receive call on shutdown, when the link is retired, or when capacity drops
-// below the number requested. It returns when done is closed.
+// below the number requested or, at a review, has risen above it. It returns when done is closed.
 func (r *Receiver) interrupt(
 	ctx, rctx context.Context,
 	l *Link,
 	n int,
+	review <-chan time.Time,
 	done <-chan struct{},
 	cancel context.CancelFunc,
 ) {
@@ -355,6 +364,11 @@ func (r *Receiver) interrupt(
 			cancel()
 			return
 		case <-changed:
+		case <-review:
+			if room, _ := r.room(); room > n {
+				cancel()
+				return
+			}
 		case <-ctx.Done():
 			cancel()
 			return

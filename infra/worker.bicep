@@ -57,7 +57,7 @@ param containerName string = 'orders'
 @allowed(['small', 'medium', 'large'])
 param size string = 'small'
 
-@description('Messages in flight per replica.')
+@description('Messages running at once per replica.')
 @minValue(1)
 param concurrency int = loadJsonContent('limits.json').worker.concurrency
 

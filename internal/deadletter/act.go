@@ -87,14 +87,17 @@ func (a *attempt) allowed(ctx context.Context) bool {
 	}
 
 	offer := OfferOf(a.step.Action, l, v, a.settings, a.Command.Choice, time.Now())
+	target := a.item
 	if a.step.Action == Edit {
 		preview := a.PreviewEdit(ctx, a.item, a.Command.Edited[l.Sequence], a.Command.Choice)
-		offer = preview.Offer
+		offer, target = preview.Offer, preview.Edited
 		a.entry.ReplacedBy = preview.Edited.DocumentID
 		a.entry.ReplacedIn = a.settings.explicitPartition(preview.Edited.partition)
 	}
 
 	switch {
+	case a.Command.Origin == FromFile && !a.checkAsEdit(ctx, &offer), !a.checkCorrections(ctx, &offer, target):
+		return false
 	case a.imported && v.Kind == OtherProgram:
 		return a.setResult(
 			Refused,

@@ -125,6 +125,7 @@ type run struct {
 	// deadline ends the wait for an unavailable store. Zero waits indefinitely.
 	deadline time.Time
 	resubmits
+	correctionCache correctionCache
 	// failedBefore holds the failures of earlier runs of the plan, by sequence number.
 	failedBefore map[int64]Entry
 	// largest is the size of the largest selected message.

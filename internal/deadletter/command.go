@@ -46,6 +46,8 @@ type Choice struct {
 	UnknownProgram bool `json:"unknownProgram,omitempty"`
 	// Program names another program whose messages may be discarded.
 	Program string `json:"-"`
+	// NewKey is true if the operator accepted that edits change keys or partitions.
+	NewKey bool `json:"-"`
 	// Migrated is true if a resubmitted copy must keep its original's enqueue time. The review sets it.
 	Migrated bool `json:"-"`
 	// Resolution is the input to [Resolve].

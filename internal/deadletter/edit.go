@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -102,19 +101,27 @@ type EditPreview struct {
 	Edited Item
 	// Changes lead from the original (Stored) to the edited message (Arrived).
 	Changes []Change
+
+	unchanged bool
 }
 
 // PreviewEdit checks an edited message against the store without writing anything.
 func (r *Reviewer) PreviewEdit(ctx context.Context, original Item, edited *DeadLetter, c Choice) EditPreview {
+	return r.compareEdit(original, r.Examine(ctx, edited), c)
+}
+
+// compareEdit holds the checks for every edit, whether it comes from an editor or from a file.
+func (r *Reviewer) compareEdit(original, edited Item, c Choice) EditPreview {
 	p := EditPreview{
 		Offer:   OfferOf(Edit, original.DeadLetter, original.Verdict, r.settings, c, time.Now()),
-		Edited:  r.Examine(ctx, edited),
-		Changes: editChanges(original.DeadLetter, edited),
+		Edited:  edited,
+		Changes: editChanges(original.DeadLetter, edited.DeadLetter),
 	}
+	p.unchanged = len(p.Changes) == 0 && sameKey(original, edited)
 
 	switch v := p.Edited.Verdict; {
 	case p.Refused != "":
-	case len(p.Changes) == 0:
+	case p.unchanged:
 		p.Refused = "The message is unchanged. Edit its body, MessageId, subject or a property."
 	case v.Kind == Conflict:
 		p.Refused = "Different content is already stored under this key, and an edit never overwrites it. " +
@@ -125,22 +132,28 @@ func (r *Reviewer) PreviewEdit(ctx context.Context, original Item, edited *DeadL
 		p.Warning = ""
 		p.Sentence = "The edited message is already applied. This only archives and removes the original."
 	default:
-		p.Warning = strings.TrimSpace(cmp.Or(p.Warning, v.rule().repeatRisk) + " " + newKeyWarning(original, p.Edited))
+		p.Warning = cmp.Or(p.Warning, v.rule().repeatRisk)
+		if !c.NewKey {
+			p.warn(newKeyWarning(original, edited))
+		}
 	}
 
 	return p
 }
 
+func sameKey(a, b Item) bool {
+	return a.DocumentID == b.DocumentID && mayBeSamePartition(a.partition, b.partition)
+}
+
 // newKeyWarning explains the risk of an edit that moves a message to another key or partition.
 func newKeyWarning(original, edited Item) string {
-	samePartition := mayBeSamePartition(original.partition, edited.partition)
-
 	switch {
-	case original.DocumentID == "" || original.DocumentID == edited.DocumentID && samePartition:
+	case original.DocumentID == "" || sameKey(original, edited):
 		return ""
 	case original.keyTaken:
 		return fmt.Sprintf(original.Verdict.terms.Fill("This creates a second set of [[documents]], such as a second "+
-			"order. Those stored under %s stay unchanged: cancel or correct them separately."), original.Key)
+			"order, and makes the handler's external calls again. Those stored under %s stay unchanged: cancel or "+
+			"correct them separately."), original.Key)
 	}
 
 	return fmt.Sprintf("The edit changes the key or partition. If the sender repeats %s, both will be applied.",

@@ -1,6 +1,8 @@
 package deadletter
 
 import (
+	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -20,10 +22,24 @@ type encodedLine struct {
 	Why     string `json:"why,omitempty"`
 }
 
+// maxOriginalBytes keeps the copy of a large message from making its line too long to import.
+const maxOriginalBytes = 16 << 20
+
 // ExportLine encodes a message as one line of JSON, without a newline. Only the delivery count is
 // lost. It uses the editable format of package messagejson if that is lossless, and otherwise
-// embeds the AMQP encoding.
+// embeds the AMQP encoding. The line ends with a copy of the message, by which an import recognises
+// an edit after the dead letter is gone.
 func ExportLine(l *DeadLetter) ([]byte, error) {
+	line, err := exportMessage(l)
+	if err != nil || l.Sequence == 0 || len(l.Encoded) > maxOriginalBytes {
+		return line, err
+	}
+
+	original := base64.StdEncoding.EncodeToString(l.Encoded)
+	return fmt.Appendf(bytes.TrimSuffix(line, []byte("}")), ",%q:%q}", messagejson.OriginalMember, original), nil
+}
+
+func exportMessage(l *DeadLetter) ([]byte, error) {
 	if len(l.Damage)+len(l.Foreign) == 0 {
 		line, err := messagejson.Encode(annotated(l.Message))
 		if line = VisibleJSON(line); err == nil && roundTrips(l, line) {
@@ -39,7 +55,7 @@ func ExportLine(l *DeadLetter) ([]byte, error) {
 
 // roundTrips reports whether importing line reproduces the message.
 func roundTrips(l *DeadLetter, line []byte) bool {
-	back, err := ImportLine(line)
+	back, err := importMessage(line)
 	if err != nil {
 		return false
 	}
@@ -70,6 +86,26 @@ func (l *DeadLetter) ForgetKey() {
 
 // ImportLine reads a line of either form.
 func ImportLine(line []byte) (*DeadLetter, error) {
+	l, err := importMessage(line)
+	if err != nil {
+		return nil, err
+	}
+
+	var exported struct {
+		Original []byte `json:"original_b64"`
+	}
+	if err = json.Unmarshal(line, &exported); err == nil && exported.Original != nil {
+		l.original = Parse(exported.Original)
+		_, err = wire.Split(exported.Original)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s must stay as it was exported: %w", messagejson.OriginalMember, err)
+	}
+
+	return l, nil
+}
+
+func importMessage(line []byte) (*DeadLetter, error) {
 	var e encodedLine
 	if json.Unmarshal(line, &e) == nil && len(e.Encoded) > 0 {
 		l := Parse(e.Encoded)

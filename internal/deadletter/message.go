@@ -42,6 +42,8 @@ type DeadLetter struct {
 
 	// replaced is true for an archived message of which a correction may have been applied.
 	replaced bool
+	// original is the message that an imported line was exported from, if the line includes it.
+	original *DeadLetter
 }
 
 // A LockedMessage identifies a locked dead letter.

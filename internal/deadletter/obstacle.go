@@ -46,7 +46,7 @@ var engineReasons = []string{
 	reason.UnsupportedEncoding, reason.InvalidCompression, reason.InvalidUTF8, reason.NotJSON,
 	reason.DuplicateName, reason.BodyNotObject, reason.TooDeep, reason.TooLarge, reason.NumberOutOfRange,
 	reason.MissingSelection, reason.InvalidEnvelope, reason.StoredRecordUnknown, reason.ConflictUnread,
-	reason.StepSkipped,
+	reason.StepSkipped, reason.ContentConflict, reason.StoredHashMissing, reason.KeyCollision, reason.DocumentsMissing,
 	reason.ClaimExpired, reason.PartitionFull, reason.NeverStorable, reason.InvalidEffects, reason.HandlerPanic,
 	reason.HandlerError, reason.Timeout, reason.StateKeptChanging, reason.ChangeTargetMissing, reason.ConditionFailed,
 }

@@ -118,8 +118,7 @@ func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.
 	}
 
 	if l.replaced && (a == Edit || !v.Kind.processed() && v.Kind != Conflict) {
-		o.Warning = strings.TrimSpace(o.Warning + " This message was already corrected or imported, so this " +
-			s.Terms.Fill("can create a second set of [[documents]]."))
+		o.warn(s.correctedWarning())
 	}
 
 	o.Action = a

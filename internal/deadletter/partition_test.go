@@ -101,7 +101,7 @@ var moves = map[string]func(w byShow, n int64) deadletter.Outcome{
 	"import of an edited export": func(w byShow, n int64) deadletter.Outcome {
 		edited := deadletter.Correction{Body: []byte(booking("B"))}.Apply(w.find(n))
 		defer w.discard(n)
-		return imported(w.t, w.review, command(deadletter.Reprocess), edited)
+		return imported(w.t, w.review, newKey(deadletter.Reprocess), edited)
 	},
 }
 

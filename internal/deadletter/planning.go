@@ -14,7 +14,7 @@ import (
 type Planning struct {
 	Filter Filter
 	// Action applies to every selected message. If it is empty, processed messages are discarded,
-	// unapplied ones without an [Obstacle] are reprocessed, and the rest are left out.
+	// unapplied ones without an [Obstacle] or a claim are reprocessed, and the rest are left out.
 	Action Action
 	Choice Choice
 	// Most limits the number of steps. Zero means no limit.
@@ -164,7 +164,9 @@ func (r *Reviewer) planned(p Planning, item Item, steps int) (Action, string) {
 		if !intended {
 			return action, leftRejected
 		}
-		action = cmp.Or(action, Reprocess)
+		if item.Verdict.First() != Resolve { // a reason does not ask to repeat a call in doubt
+			action = cmp.Or(action, Reprocess)
+		}
 	}
 
 	if action == "" {
@@ -174,7 +176,9 @@ func (r *Reviewer) planned(p Planning, item Item, steps int) (Action, string) {
 			return "", leftProgram
 		case item.Verdict.Obstacle == DocumentExists:
 			return "", leftBlocked
-		case !action.Plannable():
+		case kind != NeverApplied && !kind.processed():
+			return "", leftToDecide
+		case len(p.Filter.Reasons) == 0 && obstacleOf(item.DeadLetter, r.settings) == HandlerRejected:
 			return "", leftToDecide
 		}
 	}

@@ -16,7 +16,7 @@ type rule struct {
 	kind Kind
 	// gone distinguishes the rows of KeyForgotten.
 	gone bool
-	// obstacle distinguishes the rows of NeverApplied.
+	// obstacle distinguishes the rows of NeverApplied and ClaimExpired.
 	obstacle Obstacle
 	// resumable distinguishes the rows of ClaimExpired.
 	resumable bool
@@ -43,6 +43,10 @@ const (
 	outcomeUnknown      = "It is unknown whether this message was applied: {cause}. {detail}"
 	neverApplied        = "This message was not applied: nothing is stored under its key."
 	discardsUnapplied   = "This message was never applied. Discarding it means that it has no effect."
+	repeatsCall         = "An earlier attempt may have made its external call, and this could repeat it."
+	discardsCalls       = "Its external calls may have been made, but its [[documents]] will never be stored."
+	callInDoubt         = "Its external call may or may not have succeeded. {detail}"
+	callsRecorded       = "Its completed external calls are recorded, so reprocessing does not repeat them."
 )
 
 // rules lists the kinds in display order.
@@ -115,14 +119,49 @@ var rules = [...]rule{
 		first:      Resolve,
 		judged:     worker.ClaimExpired,
 		meaning:    "An attempt was interrupted, and its external call may or may not have succeeded. {detail}",
-		repeatRisk: "An earlier attempt may have made its external call, and this could repeat it.",
+		repeatRisk: repeatsCall,
 	},
 	{
 		kind:      ClaimExpired,
 		resumable: true,
 		first:     Reprocess,
 		meaning:   "An attempt was interrupted. Its external calls are recorded, so reprocessing does not repeat them.",
-		discard:   Offer{Warning: "Its external calls may have been made, but its [[documents]] will never be stored."},
+		discard:   Offer{Warning: discardsCalls},
+	},
+	{
+		kind:       ClaimExpired,
+		obstacle:   HandlerRejected,
+		first:      Resolve,
+		meaning:    "The handler rejected this message. " + callInDoubt,
+		repeatRisk: repeatsCall,
+	},
+	{
+		kind:      ClaimExpired,
+		obstacle:  HandlerRejected,
+		resumable: true,
+		first:     Discard,
+		meaning:   "The handler rejected this message after it had completed a step. " + callsRecorded,
+		reprocess: Offer{
+			Label: "Run the handler again",
+			Sentence: "Runs the handler again and makes the external calls that it has not completed, such as a " +
+				"payment. It will reject the message again unless the cause has been fixed.",
+		},
+		discard: Offer{Warning: discardsCalls},
+	},
+	{
+		kind:       ClaimExpired,
+		obstacle:   DocumentExists,
+		first:      Resolve,
+		meaning:    "One of the documents that this message creates already existed. " + callInDoubt,
+		repeatRisk: repeatsCall,
+	},
+	{
+		kind:      ClaimExpired,
+		obstacle:  DocumentExists,
+		resumable: true,
+		first:     Export,
+		meaning:   "One of the documents that this message creates already existed. " + callsRecorded,
+		discard:   Offer{Warning: discardsCalls},
 	},
 	{
 		kind:     Conflict,

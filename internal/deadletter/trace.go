@@ -404,7 +404,7 @@ func (s *search) addRecord(partition string, r worker.Record) {
 	case r.Claim != nil && r.Claim.Over && r.InDoubt():
 		e.At = r.Claim.Since
 		e.Stage = StageInDoubt
-		e.Detail = fmt.Sprintf("Attempt %d was interrupted. Its external call may have succeeded.", r.Claim.Number)
+		e.Detail = fmt.Sprintf("Attempt %d did not commit. Its external call may have succeeded.", r.Claim.Number)
 	case r.Claim != nil:
 		e.At = r.Claim.Since
 		e.Stage = StageClaimed

@@ -136,7 +136,7 @@ type Verdict struct {
 	Resumable bool
 	// PendingSteps names the calls of the attempt that have no result.
 	PendingSteps []string
-	// Obstacle is why reprocessing a NeverApplied message is expected to fail again, if it is.
+	// Obstacle is why reprocessing is expected to fail again, for NeverApplied and ClaimExpired.
 	Obstacle Obstacle
 	// StoredHash and ArrivedHash use the stored fingerprint parameters, or the configured ones if
 	// nothing is stored. ArrivedHash is empty if the message lacks the compared fields.
@@ -224,6 +224,8 @@ func decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 		if v.Detail == "" && r.Err != nil {
 			v.Detail = strings.TrimSuffix(r.Err.Error(), ".") + "."
 		}
+	case ClaimExpired:
+		v.Obstacle = obstacleOf(l, s)
 	case NeverApplied:
 		switch {
 		case storedWhenDeadLettered(l):

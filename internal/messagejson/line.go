@@ -18,6 +18,9 @@ type message = azservicebus.AMQPAnnotatedMessage
 
 const defaultPriority = 4
 
+// OriginalMember holds the unedited copy of an exported dead letter. It is not part of the message.
+const OriginalMember = "original_b64"
+
 // withSections returns the message with a non-nil header and properties.
 func withSections(m message) *message {
 	if m.Header == nil {
@@ -65,6 +68,8 @@ func Decode(text []byte) (*azservicebus.AMQPAnnotatedMessage, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	delete(values, OriginalMember)
 
 	m := withSections(message{})
 	for _, member := range members(m) {

@@ -21,9 +21,9 @@ func newDeadletterExport(sys system) *cobra.Command {
 		Use: "export [SEQUENCE...]", Short: "Export dead letters as JSON Lines",
 		Long: `Export dead letters losslessly as JSON Lines, for import.
 
-The format is that of the send command, plus the broker's properties. A message that JSON cannot
-represent is embedded in its AMQP encoding. The output contains message bodies, so protect it
-accordingly.`,
+The format is that of the send command, plus the broker's properties and original_b64, a copy by
+which import recognises edits. A message that JSON cannot represent is embedded in its AMQP
+encoding. The output contains message bodies, so protect it accordingly.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if f.Sequences, err = parseSequences(args); err != nil {
 				return err

@@ -13,21 +13,21 @@ import (
 func newDeadletterImport(sys system) *cobra.Command {
 	t := task{verbose: true}
 	t.Command.Action = deadletter.Reprocess
-	var execute, newKey, keepOriginals bool
+	var execute, keepOriginals bool
 
 	c := &cobra.Command{
 		Use: "import FILE", Short: "Apply exported messages, or send them to the queue", Args: cobra.ExactArgs(1),
 		Long: `Apply exported messages, with the same checks as for dead letters. Without --execute this is a dry
 run.
 
-By default the handler runs on each message, and duplicates are recognised. If a message was edited,
-its original dead letter is then archived and removed. With --as resubmit, the messages are sent to
-the queue and no dead letter is removed.`,
+By default the handler runs on each message, and duplicates are recognised. An edited message gets the
+checks of the edit command, and its original dead letter is then archived and removed. With --as
+resubmit, the messages are sent to the queue and no dead letter is removed.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			t.dryRun = !execute
 			t.messages, err = readLines(sys, args[0], func(text []byte) (*deadletter.DeadLetter, error) {
 				l, err := deadletter.ImportLine(text)
-				if err == nil && newKey {
+				if err == nil && t.Command.Choice.NewKey {
 					l.ForgetKey()
 				}
 				return l, err
@@ -36,10 +36,10 @@ the queue and no dead letter is removed.`,
 				return withCode(exitUsage, err)
 			}
 
-			if newKey {
+			if t.Command.Choice.NewKey {
 				fmt.Fprintln(sys.Stderr,
-					sys.fill("warning: a new key creates a second set of [[documents]], such as a second order. "+
-						"Those stored under the old key stay unchanged."))
+					sys.fill("warning: a new key creates a second set of [[documents]], such as a second order, "+
+						"and makes the handler's external calls again. Those stored under the old key stay unchanged."))
 			}
 
 			t.resolveOriginals = execute && !keepOriginals && t.Command.Action == deadletter.Reprocess
@@ -56,8 +56,8 @@ the queue and no dead letter is removed.`,
 	c.Flags().
 		Var(flagvalue.Enum(&t.Command.Action, deadletter.Reprocess, deadletter.Resubmit), "as",
 			"how to import the messages")
-	c.Flags().
-		BoolVar(&newKey, "new-key", false, "accept changed keys; each creates new [[documents]] beside any stored ones")
+	c.Flags().BoolVar(&t.Command.Choice.NewKey, "new-key", false,
+		"accept changed keys; each creates new [[documents]] beside any stored ones")
 	c.Flags().BoolVar(&execute, "execute", false, "apply the messages; the default is a dry run")
 	return c
 }

@@ -363,3 +363,16 @@ func TestCharge_ServerErrorIsInDoubt(t *testing.T) {
 	require.ErrorAs(t, err, new(*worker.InDoubtError))
 	require.EqualError(t, err, "the provider returned 504")
 }
+
+func TestProvider_DoesNotRepeatAChargeOnAReusedConnection(t *testing.T) {
+	t.Parallel()
+
+	fake := newFakeProvider(t, false)
+	p := provider{url: fake.URL, client: fake.Client()}
+	_, err := p.charge(t.Context(), "first", payment{Card: "good"})
+	require.NoError(t, err)
+
+	_, err = p.charge(t.Context(), "second", payment{Card: "response lost"})
+	require.ErrorAs(t, err, new(*worker.InDoubtError))
+	require.Equal(t, 1, fake.charges("second"))
+}

@@ -32,6 +32,7 @@ func (p provider) charge(ctx context.Context, key string, pay payment) (string, 
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Idempotency-Key", key)
+	req.GetBody = nil // otherwise net/http repeats a request with that header if its connection drops
 
 	id, status, err := p.do(req)
 	switch {

@@ -53,7 +53,8 @@ type Options struct {
 	Outbox bool
 	// InboxRecords stores the inbox record as a separate small document in the same logical
 	// partition, instead of inside the first document. Use it if other writers replace the first
-	// document, or if keys should expire while the documents remain.
+	// document, or if keys should expire while the documents remain. Changes with a record, and
+	// claims, require it.
 	InboxRecords bool
 	// InboxRecordTTL removes an inbox record after this time, in whole seconds. Defaults to never.
 	InboxRecordTTL time.Duration

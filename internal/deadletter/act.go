@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/orderworker/orderworker/worker"
@@ -18,6 +19,7 @@ type attempt struct {
 	entry  Entry
 	out    Outcome
 	remove func(context.Context) error // completes the locked message
+	notice string                      // follows the outcome's detail, and needs no confirmation
 }
 
 func (r *run) attempt(step PlanStep, item Item) *attempt {
@@ -28,7 +30,7 @@ func (r *run) attempt(step PlanStep, item Item) *attempt {
 
 // setResult sets the outcome and reports whether the action took effect.
 func (a *attempt) setResult(r Result, detail string) bool {
-	a.out = a.out.with(r, detail)
+	a.out = a.out.with(r, strings.TrimSpace(detail+" "+a.notice))
 	return r.Removed() || r == Freed
 }
 

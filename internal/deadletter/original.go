@@ -28,9 +28,10 @@ func (a *attempt) checkAsEdit(ctx context.Context, offer *Offer) bool {
 	case err != nil:
 		return a.stored(err, "Nothing was done because the message that it was exported from could not be read")
 	case l == nil:
-		// A key that the worker recorded has been compared for the verdict.
+		// A key that the worker recorded has been compared for the verdict. This is not a warning,
+		// because unedited files of earlier releases must import without further flags.
 		if line.Sequence != 0 && line.documentID() == "" {
-			offer.warn(unknownOriginal)
+			a.notice = unknownOriginal
 		}
 		return true
 	case bytes.Equal(l.Encoded, line.Encoded) || reflect.DeepEqual(l.comparableFields(), line.comparableFields()):

@@ -131,7 +131,7 @@ func TestImport_RefusesWhatEditRefuses(t *testing.T) {
 	}
 }
 
-func TestImport_WarnsIfTheOriginalIsUnknown(t *testing.T) {
+func TestImport_NotesAnUnknownOriginalAndNeedsNoFlag(t *testing.T) {
 	withTill(t, worker.Intervene, func(t *testing.T, w *till) {
 		n := w.attempt(nil, reason.MaxDeliveryCountExceeded)
 		line := ofEarlierRelease(w.export(n))
@@ -139,10 +139,19 @@ func TestImport_WarnsIfTheOriginalIsUnknown(t *testing.T) {
 		discard.NoArchive = true
 		w.act(discard, n)
 
-		require.Equal(t, deadletter.Duplicate, w.importAs(command(deadletter.Reprocess), line, "pay").Result)
-		require.Contains(t, w.importAs(newKey(deadletter.Reprocess), line, "pay2").Detail, "a second time")
+		l, err := deadletter.ImportLine([]byte(strings.Replace(line, `"pay"`, `"pay2"`, 1)))
+		require.NoError(t, err)
+
+		dry := w.dryImport(command(deadletter.Reprocess), l)
+		require.Equal(t, deadletter.WouldAct, dry.Result)
+		require.Contains(t, dry.Detail, "a second time")
 		require.Zero(t, w.calls)
-		require.Equal(t, deadletter.Applied, w.importAs(acknowledged(deadletter.Reprocess), line, "pay2").Result)
+
+		out := imported(t, w.review, command(deadletter.Reprocess), l)
+		require.Equal(t, deadletter.Applied, out.Result)
+		require.Contains(t, out.Detail, "a second time")
+
+		require.Equal(t, deadletter.Duplicate, w.importAs(command(deadletter.Reprocess), line, "pay").Result)
 	})
 }
 

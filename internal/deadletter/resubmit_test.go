@@ -359,7 +359,7 @@ func TestImport_DetectsDroppedSecondEdit(t *testing.T) {
 		for body, want := range []deadletter.Result{deadletter.Resubmitted, deadletter.NotSeen} {
 			l, err := deadletter.ImportLine(fmt.Appendf(nil, line, body))
 			require.NoError(t, err)
-			out := imported(t, w.review, acknowledged(deadletter.Resubmit), l) // its original is unknown
+			out := imported(t, w.review, command(deadletter.Resubmit), l)
 			require.Equal(t, want, out.Result, out.Detail)
 		}
 	})

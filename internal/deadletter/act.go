@@ -25,7 +25,9 @@ type attempt struct {
 func (r *run) attempt(step PlanStep, item Item) *attempt {
 	id, _ := item.DeadLetter.MessageID()
 	out := Outcome{Sequence: item.DeadLetter.Sequence, MessageID: id, Action: step.Action, Verdict: item.Verdict.Kind}
-	return &attempt{run: r, step: step, item: item, out: out}
+	a := &attempt{run: r, step: step, item: item, out: out}
+	a.entry = a.newEntry()
+	return a
 }
 
 // setResult sets the outcome and reports whether the action took effect.
@@ -45,7 +47,6 @@ func (r *run) act(ctx context.Context, step PlanStep, l *DeadLetter, remove func
 
 	a := r.attempt(step, r.Examine(ctx, l))
 	a.remove = remove
-	a.entry = a.newEntry()
 
 	switch {
 	case a.sentBefore(ctx):
@@ -223,6 +224,9 @@ func (a *attempt) reprocess(ctx context.Context, l *DeadLetter) bool {
 	case result.Cause == worker.CauseStopped:
 		return a.setResult(Broken,
 			"It was interrupted before the commit was confirmed. It is safe to reprocess it again.")
+	case a.settings.Claims && (a.step.Action == Edit || a.Command.Origin == FromFile) &&
+		a.Examine(ctx, l).Verdict.First() == Resolve:
+		return a.setResult(Rejected, detailOf(result)+" "+resolveThroughQueue)
 	}
 
 	return a.setResult(Rejected, detailOf(result))

@@ -54,6 +54,8 @@ type Choice struct {
 	Resolution Resolution `json:"-"`
 	// Restoring allows resubmitting an archived message that the worker will dead-letter again.
 	Restoring bool `json:"-"`
+	// Importing allows sending a message from a file to the queue, so that its claim can be resolved.
+	Importing bool `json:"-"`
 }
 
 // A TTL is a time to live. In JSON it is a string such as "24h0m0s".

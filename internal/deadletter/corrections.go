@@ -11,36 +11,63 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// A correction under another key or partition leaves no record under the message's own. Only the
-// journal shows that applying the message now would apply it a second time.
+// A correction under another key or partition leaves no record under the message's own, and a
+// resubmitted copy has none while it is queued. Only the journal shows that applying the message
+// now would apply it a second time.
 
-// correctedWarning is the warning for such a message.
+// correctedWarning is the warning for a message that was corrected.
 func (s Settings) correctedWarning() string {
 	return s.Terms.Fill("This message was already corrected or imported, so this can create a second set of " +
 		"[[documents]] and repeat its external calls.")
 }
 
-// historyStart returns the time from which the journal can have entries about l.
-func (r *Reviewer) historyStart(l *DeadLetter) time.Time {
-	// The hour allows for a difference between the broker's clock and the operator's.
-	from := time.Now().AddDate(0, 0, -r.settings.HistoryDays())
-	if enqueued := l.EnqueuedAt.Add(-time.Hour); enqueued.After(from) {
-		return enqueued
-	}
-	return from
+// resubmittedWarning is the warning for moving a message that was resubmitted.
+const resubmittedWarning = "This message was resubmitted under its own key and partition, so both that copy and " +
+	"this one can be applied. If the copy was dead-lettered again, correct that dead letter instead."
+
+// An Identity is what the copies of a message share. The hash tells them from a different message
+// with the same key.
+type Identity struct {
+	DocumentID string `json:"documentId,omitempty"`
+	// Partition is empty if the key determines it.
+	Partition string `json:"partition,omitempty"`
+	Hash      string `json:"hash,omitempty"`
 }
 
-// corrections returns the entries of edits and imports that may have had an effect. A sequence of
-// zero selects those of all messages.
-func (r *Reviewer) corrections(ctx context.Context, from time.Time, sequence int64) ([]Entry, error) {
+func (s Settings) identityOf(i Item) Identity {
+	return Identity{i.DocumentID, s.explicitPartition(i.partition), i.Verdict.ArrivedHash}
+}
+
+// source returns the message that the action started from.
+func (e Entry) source() Identity {
+	if e.Original != (Identity{}) {
+		return e.Original
+	}
+	return Identity{e.DocumentID, e.Partition, e.ArrivedHash}
+}
+
+// appliesUnder reports whether the action applied or sent its message under i's key and partition.
+func (e Entry) appliesUnder(i Identity) bool {
+	if e.Action == Edit {
+		return e.ReplacedBy == i.DocumentID && e.ReplacedIn == i.Partition
+	}
+	return e.DocumentID == i.DocumentID && e.Partition == i.Partition
+}
+
+// isAbout reports whether the action was on l itself, and not on a copy of it.
+func (e Entry) isAbout(l *DeadLetter) bool {
+	return l.Sequence != 0 && e.Sequence == l.Sequence && e.EnqueuedAt.Equal(l.EnqueuedAt)
+}
+
+// effective returns the entries of the actions that may have had an effect.
+func (r *Reviewer) effective(ctx context.Context, q Query) ([]Entry, error) {
+	q.Queue = r.settings.Queue
+
 	var found []Entry
 	harmless := map[string]bool{}
-	for e, err := range r.journal.Entries(ctx, Query{From: from, Queue: r.settings.Queue, Sequence: sequence}) {
+	for e, err := range r.journal.Entries(ctx, q) {
 		if err != nil {
 			return nil, fmt.Errorf("look for corrections in the journal: %w", err)
-		}
-		if e.Action != Edit && e.Origin != FromFile {
-			continue
 		}
 
 		found = append(found, e)
@@ -53,6 +80,11 @@ func (r *Reviewer) corrections(ctx context.Context, from time.Time, sequence int
 	return slices.DeleteFunc(found, func(e Entry) bool { return harmless[e.ActionID] }), nil
 }
 
+// historyStart returns the time from which the journal is searched.
+func (r *Reviewer) historyStart() time.Time {
+	return time.Now().AddDate(0, 0, -r.settings.HistoryDays())
+}
+
 // corrected reports whether the journal has an edit or an import that may have applied another
 // version of l. The archive cannot say so: it is immutable, and the correction may come later.
 func (r *Reviewer) corrected(ctx context.Context, l *DeadLetter) (bool, error) {
@@ -60,68 +92,119 @@ func (r *Reviewer) corrected(ctx context.Context, l *DeadLetter) (bool, error) {
 		return false, nil
 	}
 
-	found, err := r.corrections(ctx, r.historyStart(l), l.Sequence)
-	return slices.ContainsFunc(found, func(e Entry) bool { return e.EnqueuedAt.Equal(l.EnqueuedAt) }), err
+	// The hour allows for a difference between the broker's clock and the operator's.
+	from := r.historyStart()
+	if enqueued := l.EnqueuedAt.Add(-time.Hour); enqueued.After(from) {
+		from = enqueued
+	}
+
+	found, err := r.effective(ctx, Query{From: from, Sequence: l.Sequence})
+	corrects := func(e Entry) bool { return (e.Action == Edit || e.Origin == FromFile) && e.isAbout(l) }
+	return slices.ContainsFunc(found, corrects), err
 }
 
-// correctionCache spares a run a journal query for each of its messages.
+// correctionCache spares a run the journal queries for each of its messages.
 type correctionCache struct {
-	mu         sync.Mutex
-	from       time.Time
-	bySequence map[int64][]Entry
+	mu sync.Mutex
+	// The maps are nil until the journal is read.
+	bySequence map[int64][]*Entry
+	bySource   map[string][]*Entry // by document ID
 }
 
-// correctionsOf returns the corrections with l's sequence number.
-func (r *run) correctionsOf(ctx context.Context, l *DeadLetter) ([]Entry, error) {
-	cache := &r.correctionCache
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
+// load reads the edits and imports, and for an import also the resubmits. A sender's duplicate can
+// arrive after the correction, so the search does not start at the enqueue time.
+func (c *correctionCache) load(ctx context.Context, r *run) error {
+	if c.bySequence != nil {
+		return nil
+	}
 
-	if from := r.historyStart(l).Truncate(24 * time.Hour); cache.bySequence == nil || from.Before(cache.from) {
-		var only int64
-		if len(r.steps) == 1 {
-			only = l.Sequence
-		}
+	queries := []Query{{Action: Edit}, {Origin: FromFile}}
+	if r.Command.Origin == FromFile {
+		queries = append(queries, Query{Action: Resubmit})
+	}
 
+	var all []Entry
+	for _, q := range queries {
+		q.From = r.historyStart()
+		found, err := r.effective(ctx, q)
 		// A role without the query permission can still apply messages.
-		found, err := r.corrections(ctx, from, only)
 		if _, denied := errors.AsType[*worker.MisconfiguredError](err); err != nil && !denied {
-			return nil, err
+			return err
 		}
+		all = append(all, found...)
+	}
 
-		cache.from, cache.bySequence = from, map[int64][]Entry{}
-		for _, e := range found {
-			cache.bySequence[e.Sequence] = append(cache.bySequence[e.Sequence], e)
+	c.bySequence, c.bySource = map[int64][]*Entry{}, map[string][]*Entry{}
+	for _, e := range all {
+		c.bySequence[e.Sequence] = append(c.bySequence[e.Sequence], &e)
+		c.addSource(&e)
+	}
+
+	return nil
+}
+
+func (c *correctionCache) addSource(e *Entry) {
+	if id := e.source().DocumentID; id != "" {
+		c.bySource[id] = append(c.bySource[id], e)
+	}
+}
+
+// about returns the entries of actions on l, or on another message with one of its identities.
+func (c *correctionCache) about(l *DeadLetter, identities ...Identity) []*Entry {
+	var found []*Entry
+	for _, e := range c.bySequence[l.Sequence] {
+		if e.isAbout(l) {
+			found = append(found, e)
 		}
 	}
 
-	return cache.bySequence[l.Sequence], nil
+	returned, _ := l.resubmitCount()
+	for _, i := range identities {
+		for _, e := range c.bySource[i.DocumentID] {
+			from := e.source()
+			isCopy := from.Hash == i.Hash && mayBeSamePartition(from.Partition, i.Partition) && !e.isAbout(l)
+			// A copy that has come back is no longer in the queue.
+			cameBack := returned > 0 && e.Action == Resubmit && e.appliesUnder(from)
+			if isCopy && !cameBack {
+				found = append(found, e)
+			}
+		}
+	}
+
+	return found
 }
 
-// checkCorrections adds a warning to an offer that would apply target, if an earlier correction of
-// the message went to another key or partition. If it returns false, it has set the outcome.
+// checkCorrections adds a warning to an offer that would apply target, if the message or a copy of
+// it has gone to another key or partition. If it returns false, it has set the outcome.
 func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Item) bool {
-	l := a.item.DeadLetter
 	applies := a.step.Action != Discard && a.step.Action != Resolve && !target.Verdict.Kind.processed()
-	if !applies || offer.Refused != "" || a.Command.Choice.Acknowledged || l.Sequence == 0 || a.journal == nil {
+	if !applies || offer.Refused != "" || a.Command.Choice.Acknowledged || a.journal == nil {
 		return true
 	}
 
-	found, err := a.correctionsOf(ctx, l)
-	if err != nil {
+	cache := &a.correctionCache
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+
+	if err := cache.load(ctx, a.run); err != nil {
 		return a.stored(err, "Nothing was done")
 	}
 
-	elsewhere := func(e Entry) bool {
-		id, partition := e.DocumentID, e.Partition
-		if e.Action == Edit {
-			id, partition = e.ReplacedBy, e.ReplacedIn
+	to := a.settings.identityOf(target)
+	for _, e := range cache.about(a.item.DeadLetter, a.entry.Original, a.settings.identityOf(a.item), to) {
+		switch {
+		case e.appliesUnder(to):
+		case e.Action == Resubmit && e.Origin != FromFile:
+			offer.warn(resubmittedWarning)
+		default:
+			offer.warn(a.settings.correctedWarning())
 		}
-		return e.EnqueuedAt.Equal(l.EnqueuedAt) &&
-			(id != target.DocumentID || partition != a.settings.explicitPartition(target.partition))
 	}
-	if slices.ContainsFunc(found, elsewhere) {
-		offer.warn(a.settings.correctedWarning())
+
+	// Another line of the file may be a copy of this message. Lines that were split from one
+	// message are all wanted, so the entry is not added under its sequence number.
+	if a.Command.Origin == FromFile && offer.Warning == "" {
+		cache.addSource(new(a.entry))
 	}
 
 	return true

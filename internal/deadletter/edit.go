@@ -126,6 +126,13 @@ func (r *Reviewer) compareEdit(original, edited Item, c Choice) EditPreview {
 	case v.Kind == Conflict:
 		p.Refused = "Different content is already stored under this key, and an edit never overwrites it. " +
 			"To store this message in addition, give it a new key."
+	case v.First() == Resolve:
+		p.Refused = "The edited message was attempted before. " + resolveThroughQueue
+	case v.Resumable:
+		p.Sentence = "Continues an earlier attempt of the edited message. " + callsRecorded
+		if !c.NewKey {
+			p.warn(newKeyWarning(original, edited))
+		}
 	case v.Kind != NeverApplied && v.Kind != KeyForgotten && !v.Kind.processed():
 		p.Refused = "The edited message cannot be applied. " + v.Meaning()
 	case v.Kind.processed():

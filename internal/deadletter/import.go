@@ -55,6 +55,7 @@ func (r *Reviewer) newImport(a Application) *run {
 	a.Command.Plan = ""
 	a.Command.Origin = cmp.Or(a.Command.Origin, FromFile)
 	a.Command.Choice.Restoring = a.Command.Origin == FromArchive
+	a.Command.Choice.Importing = a.Command.Origin == FromFile
 
 	run := r.newRun(a)
 	run.imported = true

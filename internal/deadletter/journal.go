@@ -56,6 +56,8 @@ type Entry struct {
 	ReplacedBy string `json:"replacedBy,omitempty"`
 	// ReplacedIn is that message's partition, if its key does not determine it.
 	ReplacedIn string `json:"replacedIn,omitempty"`
+	// Original is the message that an edited line of an import was exported from.
+	Original Identity `json:"original,omitzero"`
 	// Archive identifies the archived message, which is kept until ArchivedUntil.
 	Archive       string    `json:"archive,omitempty"`
 	ArchivedUntil time.Time `json:"archivedUntil,omitzero"`
@@ -118,6 +120,8 @@ type Query struct {
 	Sequence  int64  `json:"sequence,omitempty"`
 	Plan      string `json:"plan,omitempty"`
 	State     State  `json:"state,omitempty"`
+	Action    Action `json:"action,omitempty"`
+	Origin    Origin `json:"origin,omitempty"`
 	// AnyOf lists values by JSON member name. At least one of them must match.
 	AnyOf map[string][]string `json:"-"`
 	// Most limits the result to the newest entries. Zero means no limit.

@@ -110,6 +110,10 @@ func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.
 	if (a == Reprocess || a == Resubmit) && v.First() == Resolve && s.ManualClaims {
 		const manual = "The program does not retry a claim that is in doubt. "
 		switch {
+		case c.Importing:
+			if a == Reprocess {
+				o.Refused = manual + resolveThroughQueue
+			}
 		case !c.Restoring:
 			o.Refused = manual + "Resolve the claim first."
 		case a == Reprocess: // only a dead letter can be resolved

@@ -44,6 +44,10 @@ func (a *attempt) checkAsEdit(ctx context.Context, offer *Offer) bool {
 	}
 
 	edit := a.compareEdit(original, a.item, a.Command.Choice)
+	if !edit.unchanged {
+		a.entry.Original = a.settings.identityOf(original)
+	}
+
 	switch {
 	case edit.unchanged:
 		// The line may have lost the dead-letter properties that show the risk.

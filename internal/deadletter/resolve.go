@@ -11,6 +11,11 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
+// resolveThroughQueue is the advice for a claim of an edited or imported message.
+const resolveThroughQueue = "Its call is in doubt, and only a dead letter of this version of the message can be " +
+	"resolved. Send this version to the queue from an exported file (import --as resubmit --new-key " +
+	"--accept-warning), then resolve its new dead letter and discard the original."
+
 // pendingSteps returns the names of the steps that a claim leaves in doubt.
 func pendingSteps(claim worker.Record) (names []string) {
 	for _, s := range claim.Steps {

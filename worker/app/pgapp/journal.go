@@ -110,6 +110,13 @@ func (j journal) page(ctx context.Context, q deadletter.Query, after *journalRow
 			conditions = append(conditions, equal[0]+" = "+param(searchable(equal[1])))
 		}
 	}
+	// A quote within a JSON string is escaped, so only the member itself contains this text.
+	for _, equal := range [][2]string{{"action", string(q.Action)}, {"origin", string(q.Origin)}} {
+		if equal[1] != "" {
+			member := fmt.Sprintf("%q:%q", equal[0], equal[1])
+			conditions = append(conditions, "strpos(entry::text, "+param(member)+") > 0")
+		}
+	}
 	if q.Sequence != 0 {
 		conditions = append(conditions, "sequence = "+param(q.Sequence))
 	}

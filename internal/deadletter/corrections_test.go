@@ -1,0 +1,184 @@
+package deadletter_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+// exhausted dead-letters the payment without an attempt.
+func (w *till) exhausted() int64 {
+	return w.deadLetter(reason.MaxDeliveryCountExceeded, message("pay", payment))
+}
+
+// rekey edits dead letter n to another MessageId.
+func (w *till) rekey(n int64, id string) deadletter.Outcome {
+	item, err := w.review.Find(w.t.Context(), n)
+	require.NoError(w.t, err)
+
+	c := newKey(deadletter.Edit)
+	c.Edited = map[int64]*deadletter.DeadLetter{n: deadletter.Correction{MessageID: id}.Apply(item.DeadLetter)}
+	return w.act(c, n)[0]
+}
+
+// rekeys are the ways to apply dead letter n as "pay2".
+var rekeys = map[string]func(w *till, n int64) deadletter.Outcome{
+	"edit": func(w *till, n int64) deadletter.Outcome { return w.rekey(n, "pay2") },
+	"import": func(w *till, n int64) deadletter.Outcome {
+		return w.importAs(newKey(deadletter.Reprocess), w.export(n), "pay2")
+	},
+}
+
+func requireRefused(t *testing.T, out deadletter.Outcome, why string) {
+	t.Helper()
+	require.Equal(t, deadletter.Refused, out.Result, out.Detail)
+	require.Contains(t, out.Detail, why)
+}
+
+func TestCorrection_CoversTheSendersDuplicates(t *testing.T) {
+	for name, rekey := range rekeys {
+		t.Run(name, func(t *testing.T) {
+			withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+				n, earlier := w.exhausted(), w.exhausted()
+				require.Equal(t, deadletter.Applied, rekey(w, n).Result)
+				time.Sleep(72 * time.Hour)
+				w.review = w.reviewer()
+
+				for _, duplicate := range []int64{earlier, w.exhausted()} {
+					requireRefused(t, w.act(command(deadletter.Reprocess), duplicate)[0], "already corrected")
+					requireRefused(t, w.act(command(deadletter.Resubmit), duplicate)[0], "already corrected")
+					requireRefused(t, w.rekey(duplicate, "pay3"), "already corrected")
+				}
+				require.Equal(t, 2, w.calls)
+			})
+		})
+	}
+}
+
+func TestCorrection_OfAReturnedCopyCoversItsOriginal(t *testing.T) {
+	for name, rekey := range rekeys {
+		t.Run(name, func(t *testing.T) {
+			withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+				n := w.exhausted()
+				line := w.export(n)
+				require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), n)[0].Result)
+				w.deadLetterAll(reason.MaxDeliveryCountExceeded)
+				require.Equal(t, deadletter.Applied, rekey(w, n+1).Result)
+
+				archived, err := w.review.FindArchived(t.Context(), n)
+				require.NoError(t, err)
+				restore := command(deadletter.Reprocess)
+				restore.Origin = deadletter.FromArchive
+
+				requireRefused(t, imported(t, w.review, restore, archived), "already corrected")
+				requireRefused(t, w.importAs(command(deadletter.Reprocess), line, "pay"), "already corrected")
+				require.Equal(t, 2, w.calls)
+			})
+		})
+	}
+}
+
+func TestCorrection_LeavesTheKeyToADifferentMessage(t *testing.T) {
+	for name, rekey := range rekeys {
+		t.Run(name, func(t *testing.T) {
+			withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+				owner := w.deadLetter(reason.MaxDeliveryCountExceeded, message("pay", `{"amount":99}`))
+				require.Equal(t, deadletter.Applied, rekey(w, w.exhausted()).Result)
+				require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), owner)[0].Result)
+			})
+		})
+	}
+}
+
+func TestCorrection_CoversOnlyItsOwnPartition(t *testing.T) {
+	withShows(t, func(t *testing.T, w byShow) {
+		n, duplicate, other := w.soldOut("A"), w.soldOut("A"), w.soldOut("C")
+		require.Equal(t, deadletter.Applied, moves["edit"](w, n).Result)
+
+		requireRefused(t, w.act(command(deadletter.Reprocess), duplicate)[0], "already corrected")
+		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), other)[0].Result)
+	})
+}
+
+func TestImport_AppliesOneOfTwoCopiesInAFile(t *testing.T) {
+	for name, edited := range map[string]int{"first edited": 0, "second edited": 1} {
+		t.Run(name, func(t *testing.T) {
+			withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+				lines := []string{w.export(w.exhausted()), w.export(w.exhausted())}
+				lines[edited] = strings.Replace(lines[edited], `"pay"`, `"pay2"`, 1)
+
+				var file []*deadletter.DeadLetter
+				for _, line := range lines {
+					l, err := deadletter.ImportLine([]byte(line))
+					require.NoError(t, err)
+					file = append(file, l)
+				}
+
+				s, err := w.review.Import(t.Context(), deadletter.Application{Command: newKey(deadletter.Reprocess)}, file)
+				require.NoError(t, err)
+				require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 1, deadletter.Refused: 1}, s.Counts)
+				require.Equal(t, 2, w.calls)
+			})
+		})
+	}
+}
+
+func TestImport_WarnsBeforeMovingAResubmittedMessage(t *testing.T) {
+	withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+		n := w.exhausted()
+		line, duplicate := w.export(n), w.export(w.exhausted())
+		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), n)[0].Result)
+
+		for _, line := range []string{line, ofEarlierRelease(line), duplicate} {
+			requireRefused(t, w.importAs(newKey(deadletter.Reprocess), line, "pay2"), "was resubmitted")
+		}
+		require.Zero(t, w.calls)
+
+		// Under its own key, the store recognises the queued copy.
+		require.Equal(t, deadletter.Applied, w.importAs(command(deadletter.Reprocess), line, "pay").Result)
+	})
+}
+
+func TestEdit_ResumesItsOwnClaim(t *testing.T) {
+	withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+		n := w.exhausted()
+		w.declines = worker.Reject("Declined", errTest)
+		require.Equal(t, deadletter.Rejected, w.rekey(n, "pay2").Result)
+
+		w.declines = nil
+		require.Equal(t, deadletter.Applied, w.rekey(n, "pay2").Result)
+		require.Equal(t, 3, w.calls, "only the declined charge is repeated")
+	})
+}
+
+func TestEdit_InDoubtIsResolvedThroughTheQueue(t *testing.T) {
+	withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+		w.settings.ManualClaims = true
+		w.review = w.reviewer()
+
+		n := w.exhausted()
+		w.declines = worker.InDoubt(errTest)
+		require.Contains(t, w.rekey(n, "pay2").Detail, "--as resubmit")
+		time.Sleep(2 * time.Minute)
+
+		w.declines = nil
+		requireRefused(t, w.rekey(n, "pay2"), "--as resubmit")
+		requireRefused(t, w.importAs(newKey(deadletter.Reprocess), w.export(n), "pay2"), "--as resubmit")
+
+		send := newKey(deadletter.Resubmit)
+		send.Choice.Acknowledged = true
+		require.Equal(t, deadletter.Resubmitted, w.importAs(send, w.export(n), "pay2").Result)
+		w.deadLetterAll(reason.ClaimExpired)
+
+		resolve := command(deadletter.Resolve)
+		resolve.Choice.Resolution = deadletter.Resolution{Done: true, Outcome: []byte("1")}
+		require.Equal(t, deadletter.Resolved, w.act(resolve, n+1)[0].Result)
+		require.Equal(t, 2, w.calls)
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/worker/internal/breaker"
 	"github.com/orderworker/orderworker/worker/internal/policy"
 )
 
@@ -70,7 +71,10 @@ func (d *delivery) lineUp(ctx context.Context) {
 	}
 	d.place = c.lineup.join(rank)
 
-	d.ticket.Park()
+	// A worker that still doubts its store receives few messages, and parking would let in more.
+	if state, _ := c.breaker.Watch(); state == breaker.Closed {
+		d.ticket.Park()
+	}
 	if !backoff.SleepUnless(ctx, c.stop, lineUpFor) {
 		return
 	}

@@ -89,6 +89,10 @@ func (a *attempt) allowed(ctx context.Context) bool {
 				a.failedBefore[l.Sequence].Detail)
 	}
 
+	if a.step.Action == Discard && !a.Command.Choice.Acknowledged {
+		v = a.withCorrections(ctx, a.item).Verdict
+	}
+
 	offer := OfferOf(a.step.Action, l, v, a.settings, a.Command.Choice, time.Now())
 	target := a.item
 	if a.step.Action == Edit {

@@ -25,6 +25,10 @@ func (s Settings) correctedWarning() string {
 const resubmittedWarning = "This message was resubmitted under its own key and partition, so both that copy and " +
 	"this one can be applied. If the copy was dead-lettered again, correct that dead letter instead."
 
+// discardsCorrection is the warning for discarding a message whose correction may hold a claim.
+const discardsCorrection = "If a correction of this message did not commit, its external calls may have been made. " +
+	"Check the journal, and finish the correction before discarding the original."
+
 // An Identity is what the copies of a message share. The hash tells them from a different message
 // with the same key.
 type Identity struct {
@@ -101,6 +105,16 @@ func (r *Reviewer) corrected(ctx context.Context, l *DeadLetter) (bool, error) {
 	found, err := r.effective(ctx, Query{From: from, Sequence: l.Sequence})
 	corrects := func(e Entry) bool { return (e.Action == Edit || e.Origin == FromFile) && e.isAbout(l) }
 	return slices.ContainsFunc(found, corrects), err
+}
+
+// withCorrections completes a verdict for the offer to discard. A correction that fails leaves its
+// claim under the corrected key, where the verdict does not look.
+func (r *Reviewer) withCorrections(ctx context.Context, item Item) Item {
+	if r.settings.Claims && r.journal != nil && !item.Verdict.Kind.processed() {
+		corrected, err := r.corrected(ctx, item.DeadLetter)
+		item.Verdict.correctionTried = corrected || err != nil // an unreadable journal rules nothing out
+	}
+	return item
 }
 
 // correctionCache spares a run the journal queries for each of its messages.

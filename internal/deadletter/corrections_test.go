@@ -182,3 +182,42 @@ func TestEdit_InDoubtIsResolvedThroughTheQueue(t *testing.T) {
 		require.Equal(t, 2, w.calls)
 	})
 }
+
+func TestDiscard_WarnsOfTheCallsOfAFailedCorrection(t *testing.T) {
+	failures := map[string]error{"step done": worker.Reject("Declined", errTest), "in doubt": worker.InDoubt(errTest)}
+	corrections := map[string]deadletter.Correction{
+		"key": {MessageID: "pay2"}, "content": {Body: []byte(`{"amount":11}`)},
+	}
+
+	for state, failure := range failures {
+		for changed, correction := range corrections {
+			t.Run(state+"/"+changed, func(t *testing.T) {
+				withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+					n, untouched := w.exhausted(), w.deadLetter(reason.MaxDeliveryCountExceeded, message("x", payment))
+					item, err := w.review.Find(t.Context(), n)
+					require.NoError(t, err)
+
+					w.declines = failure
+					c := newKey(deadletter.Edit)
+					c.Edited = map[int64]*deadletter.DeadLetter{n: correction.Apply(item.DeadLetter)}
+					require.Equal(t, deadletter.Rejected, w.act(c, n)[0].Result)
+					time.Sleep(2 * time.Minute)
+
+					out := w.act(command(deadletter.Discard), n)[0]
+					requireRefused(t, out, "external calls may have been made")
+					require.NotContains(t, out.Detail, "no effect")
+
+					item, err = w.review.Find(t.Context(), n)
+					require.NoError(t, err)
+					require.NotContains(t, item.Verdict.Meaning(), "was applied")
+					shown := deadletter.OfferOf(
+						deadletter.Discard, item.DeadLetter, item.Verdict, w.settings, deadletter.Choice{}, time.Now())
+					require.Contains(t, shown.Warning, "external calls may have been made")
+
+					requireRefused(t, w.act(command(deadletter.Discard), untouched)[0], "no effect")
+					require.Equal(t, deadletter.Discarded, w.act(acknowledged(deadletter.Discard), n)[0].Result)
+				})
+			})
+		}
+	}
+}

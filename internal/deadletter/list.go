@@ -24,7 +24,7 @@ func (r *Reviewer) Find(ctx context.Context, sequence int64) (Item, error) {
 	if err != nil {
 		return Item{}, err
 	}
-	return r.Examine(ctx, l), nil
+	return r.withCorrections(ctx, r.Examine(ctx, l)), nil
 }
 
 func (r *Reviewer) peekOne(ctx context.Context, sequence int64) (*DeadLetter, error) {

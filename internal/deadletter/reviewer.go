@@ -182,6 +182,9 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 		item.Absence = storeUnreadable
 	case record.Key != item.Key:
 		item.Absence = r.settings.Terms.Fill("The [[document]] stored under its ID does not record this key.")
+	case record.Claim != nil:
+		item.keyTaken = true
+		item.Absence = "Another message, perhaps a correction of this one, has claimed its key and is not committed."
 	default:
 		v.CommittedAt = record.CommittedAt
 		item.keyTaken = true

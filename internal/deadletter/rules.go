@@ -20,6 +20,8 @@ type rule struct {
 	obstacle Obstacle
 	// resumable distinguishes the rows of ClaimExpired.
 	resumable bool
+	// claimed distinguishes the rows of Conflict.
+	claimed bool
 	// editable is true if the message can be replaced by a corrected one.
 	editable bool
 	// judged is the worker's judgement that maps directly to this kind, if any.
@@ -177,6 +179,19 @@ var rules = [...]rule{
 		},
 	},
 	{
+		kind:     Conflict,
+		claimed:  true,
+		first:    Compare,
+		editable: true,
+		meaning: "Different content, perhaps a correction of this message, has claimed its key and is not " +
+			"committed. Its external calls may have been made.",
+		futile: "{doing} cannot help: different content has claimed this key. Finish that message or correction first.",
+		discard: Offer{
+			Warning: "Different content has claimed this key and is not committed. Its external calls may have been " +
+				"made, and discarding this message does not store its [[documents]].",
+		},
+	},
+	{
 		kind:     KeyForgotten,
 		first:    Export,
 		editable: true,
@@ -252,7 +267,8 @@ var rules = [...]rule{
 
 func (v Verdict) rule() rule {
 	at := slices.IndexFunc(rules[:], func(r rule) bool {
-		return r.kind == v.Kind && r.gone == v.Gone && r.obstacle == v.Obstacle && r.resumable == v.Resumable
+		return r.kind == v.Kind && r.gone == v.Gone && r.obstacle == v.Obstacle && r.resumable == v.Resumable &&
+			r.claimed == v.claimed
 	})
 	if at < 0 {
 		at = len(rules) - 1 // Undecided

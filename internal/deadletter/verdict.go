@@ -163,6 +163,10 @@ type Verdict struct {
 
 	// forgottenBefore is the commit time of the oldest record that can still exist, for NeverApplied.
 	forgottenBefore time.Time
+	// claimed is true, for Conflict, if the other content has only claimed the key.
+	claimed bool
+	// correctionTried is true if a correction of the message may have made external calls.
+	correctionTried bool
 	terms           terms.Terms
 }
 
@@ -212,6 +216,7 @@ func decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 		v.MissingParts = e.MissingParts
 		v.Outcome = e.Outcome
 		v.Resumable = v.Kind == ClaimExpired && !e.InDoubt()
+		v.claimed = v.Kind == Conflict && e.Claim != nil
 		v.PendingSteps = pendingSteps(*e)
 		if e.Fingerprint != nil {
 			v.StoredHash = e.Fingerprint.Hash

@@ -121,7 +121,9 @@ type run struct {
 	steps map[int64]PlanStep // also read by the workers of a batch
 	// imported is true if the messages come from a file or the archive.
 	imported bool
-	locks    *locks
+	// ordered is true if the messages of the current batch must run one after another.
+	ordered bool
+	locks   *locks
 	// deadline ends the wait for an unavailable store. Zero waits indefinitely.
 	deadline time.Time
 	resubmits
@@ -378,6 +380,10 @@ func (r *run) runBatch(ctx context.Context, numbers []int64, one func(context.Co
 // byKey groups sequence numbers by key, in order. A message without a key forms its own group.
 func (r *run) byKey(numbers []int64) [][]int64 {
 	slices.Sort(numbers)
+	if r.ordered {
+		return [][]int64{numbers}
+	}
+
 	var out [][]int64
 	place := map[string]int{}
 	for _, n := range numbers {

@@ -47,8 +47,11 @@ func (e Entry) source() Identity {
 	if e.Original != (Identity{}) {
 		return e.Original
 	}
-	return Identity{e.DocumentID, e.Partition, e.ArrivedHash}
+	return e.own()
 }
+
+// own returns the message that the action was given, which for an import is the line.
+func (e Entry) own() Identity { return Identity{e.DocumentID, e.Partition, e.ArrivedHash} }
 
 // appliesUnder reports whether the action applied or sent its message under i's key and partition.
 func (e Entry) appliesUnder(i Identity) bool {
@@ -123,6 +126,8 @@ type correctionCache struct {
 	// The maps are nil until the journal is read.
 	bySequence map[int64][]*Entry
 	bySource   map[string][]*Entry // by document ID
+	// lines holds the lines of this import that were allowed, by sequence number.
+	lines map[int64][]*Entry
 }
 
 // load reads the edits and imports, and for an import also the resubmits. A sender's duplicate can
@@ -149,6 +154,7 @@ func (c *correctionCache) load(ctx context.Context, r *run) error {
 	}
 
 	c.bySequence, c.bySource = map[int64][]*Entry{}, map[string][]*Entry{}
+	c.lines = map[int64][]*Entry{}
 	for _, e := range all {
 		c.bySequence[e.Sequence] = append(c.bySequence[e.Sequence], &e)
 		c.addSource(&e)
@@ -188,6 +194,20 @@ func (c *correctionCache) about(l *DeadLetter, identities ...Identity) []*Entry 
 	return found
 }
 
+// repeatedBy returns the earlier lines of the file that were exported from l, like line. It omits
+// those that were split from it: edited lines with different content are all wanted.
+func (c *correctionCache) repeatedBy(line Entry, l *DeadLetter) []*Entry {
+	var found []*Entry
+	for _, e := range c.lines[l.Sequence] {
+		unedited := e.own() == line.Original || line.own() == e.Original
+		if e.isAbout(l) && (unedited || e.ArrivedHash == line.ArrivedHash) {
+			found = append(found, e)
+		}
+	}
+
+	return found
+}
+
 // checkCorrections adds a warning to an offer that would apply target, if the message or a copy of
 // it has gone to another key or partition. If it returns false, it has set the outcome.
 func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Item) bool {
@@ -205,7 +225,9 @@ func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Ite
 	}
 
 	to := a.settings.identityOf(target)
-	for _, e := range cache.about(a.item.DeadLetter, a.entry.Original, a.settings.identityOf(a.item), to) {
+	l := a.item.DeadLetter
+	earlier := cache.about(l, a.entry.Original, a.settings.identityOf(a.item), to)
+	for _, e := range append(earlier, cache.repeatedBy(a.entry, l)...) {
 		switch {
 		case e.appliesUnder(to):
 		case e.Action == Resubmit && e.Origin != FromFile:
@@ -215,10 +237,11 @@ func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Ite
 		}
 	}
 
-	// Another line of the file may be a copy of this message. Lines that were split from one
-	// message are all wanted, so the entry is not added under its sequence number.
+	// Another line of the file may be a copy of this message, or be exported from it too.
 	if a.Command.Origin == FromFile && offer.Warning == "" {
-		cache.addSource(new(a.entry))
+		line := new(a.entry)
+		cache.addSource(line)
+		cache.lines[l.Sequence] = append(cache.lines[l.Sequence], line)
 	}
 
 	return true

@@ -221,3 +221,58 @@ func TestDiscard_WarnsOfTheCallsOfAFailedCorrection(t *testing.T) {
 		}
 	}
 }
+
+// line returns dead letter n as an imported line with another MessageId and amount.
+func (w *till) line(n int64, id, amount string) *deadletter.DeadLetter {
+	text := strings.Replace(w.export(n), `"message_id":"pay"`, `"message_id":"`+id+`"`, 1)
+	require.Contains(w.t, text, `amount\":10`)
+	l, err := deadletter.ImportLine([]byte(strings.Replace(text, `amount\":10`, `amount\":`+amount, 1)))
+	require.NoError(w.t, err)
+	return l
+}
+
+func TestImport_AppliesTheFirstLineOfAnOrigin(t *testing.T) {
+	type line struct {
+		copy       int64
+		id, amount string
+	}
+	files := map[string]struct {
+		first, second line
+		split         bool
+	}{
+		"two new keys":    {first: line{0, "a", "10"}, second: line{0, "b", "10"}},
+		"same correction": {first: line{0, "a", "7"}, second: line{0, "b", "7"}},
+		"unedited first":  {first: line{0, "pay", "10"}, second: line{0, "b", "7"}},
+		"unedited second": {first: line{0, "a", "7"}, second: line{0, "pay", "10"}},
+		"duplicates":      {first: line{0, "a", "10"}, second: line{1, "pay", "10"}},
+		"split":           {first: line{0, "a", "7"}, second: line{0, "b", "3"}, split: true},
+	}
+
+	for name, f := range files {
+		for as, done := range map[deadletter.Action]deadletter.Result{
+			deadletter.Reprocess: deadletter.Applied, deadletter.Resubmit: deadletter.Resubmitted,
+		} {
+			t.Run(name+"/"+string(as), func(t *testing.T) {
+				withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+					copies := []int64{w.exhausted(), w.exhausted()}
+					var file []*deadletter.DeadLetter
+					for _, l := range []line{f.first, f.second} {
+						file = append(file, w.line(copies[l.copy], l.id, l.amount))
+					}
+
+					got := map[string]deadletter.Result{}
+					_, err := w.review.Import(t.Context(), deadletter.Application{
+						Command: newKey(as), Outcome: func(o deadletter.Outcome) { got[o.MessageID] = o.Result },
+					}, file)
+					require.NoError(t, err)
+
+					want := map[string]deadletter.Result{f.first.id: done, f.second.id: deadletter.Refused}
+					if f.split {
+						want[f.second.id] = done
+					}
+					require.Equal(t, want, got)
+				})
+			})
+		}
+	}
+}

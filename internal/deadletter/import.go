@@ -37,6 +37,7 @@ func (r *Reviewer) Import(ctx context.Context, a Application, messages []*DeadLe
 	}
 
 	for group := range slices.Chunk(numbers, importBatchSize) {
+		run.ordered = sharesOrigin(messages[group[0]:][:len(group)])
 		run.runBatch(ctx, group, func(ctx context.Context, n int64) Outcome {
 			return run.act(ctx, run.steps[n], messages[n],
 				func(context.Context) error { return nil }) // there is no dead letter to remove
@@ -48,6 +49,26 @@ func (r *Reviewer) Import(ctx context.Context, a Application, messages []*DeadLe
 	}
 
 	return run.summary, nil
+}
+
+// sharesOrigin reports whether lines with different MessageIds may come from one message or its
+// copies. Only the first of them is applied, so they must run in file order.
+func sharesOrigin(lines []*DeadLetter) bool {
+	ids := map[any]string{} // by the original's MessageId, and by its sequence number
+	for _, l := range lines {
+		id, _ := l.MessageID()
+		originalID, _ := cmp.Or(l.original, l).MessageID()
+		for _, origin := range []any{originalID, l.Sequence} {
+			if other, seen := ids[origin]; seen && other != id {
+				return true
+			}
+			if origin != "" && origin != int64(0) {
+				ids[origin] = id
+			}
+		}
+	}
+
+	return false
 }
 
 func (r *Reviewer) newImport(a Application) *run {

@@ -179,15 +179,26 @@ func (c *correctionCache) about(l *DeadLetter, identities ...Identity) []*Entry 
 	}
 
 	returned, _ := l.resubmitCount()
-	for _, i := range identities {
+	addCopies := func(i Identity) {
 		for _, e := range c.bySource[i.DocumentID] {
 			from := e.source()
 			isCopy := from.Hash == i.Hash && mayBeSamePartition(from.Partition, i.Partition) && !e.isAbout(l)
 			// A copy that has come back is no longer in the queue.
 			cameBack := returned > 0 && e.Action == Resubmit && e.appliesUnder(from)
-			if isCopy && !cameBack {
+			if isCopy && !cameBack && !slices.Contains(found, e) {
 				found = append(found, e)
 			}
+		}
+	}
+
+	for _, i := range identities {
+		addCopies(i)
+	}
+
+	// A correction that was sent to the queue can be dead-lettered and corrected in turn.
+	for next := 0; next < len(found); next++ {
+		if e := found[next]; e.Action == Resubmit && e.Origin == FromFile {
+			addCopies(e.own())
 		}
 	}
 

@@ -276,3 +276,22 @@ func TestImport_AppliesTheFirstLineOfAnOrigin(t *testing.T) {
 		}
 	}
 }
+
+func TestCorrection_FollowsCorrectionsThroughTheQueue(t *testing.T) {
+	for name, id := range map[string]string{"same key": "pay", "new key": "sent"} {
+		t.Run(name, func(t *testing.T) {
+			withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+				n := w.exhausted()
+				sent := imported(t, w.review, newKey(deadletter.Resubmit), w.line(n, id, "7"))
+				require.Equal(t, deadletter.Resubmitted, sent.Result, sent.Detail)
+				w.deadLetterAll(reason.MaxDeliveryCountExceeded)
+				require.Equal(t, deadletter.Applied, w.rekey(n+1, "moved").Result)
+
+				requireRefused(t, w.act(command(deadletter.Reprocess), n)[0], "already corrected")
+				again := imported(t, w.review, newKey(deadletter.Reprocess), w.line(n, id, "8"))
+				requireRefused(t, again, "already corrected")
+				require.Equal(t, 2, w.calls)
+			})
+		})
+	}
+}

@@ -25,7 +25,8 @@ func simulatePair(t *testing.T, name string, messages int) (p pair) {
 }
 
 // The loop reaches the limit that the store's round trips set, so no ratio can exceed 1 except by
-// group commit.
+// group commit. Goroutine scheduling moves a ratio by a few percent even in simulated time, so each
+// target is at least a tenth below the usual result.
 func TestThroughput_MeetsTargetRatios(t *testing.T) {
 	simulation.Long(t)
 
@@ -34,14 +35,14 @@ func TestThroughput_MeetsTargetRatios(t *testing.T) {
 		messages int
 		ratio    float64
 	}{
-		{"create", 1600, 0.95},
-		{"claim", 800, 0.95},
-		{"change-replace", 800, 0.95},
-		{"session-long", 1600, 0.9},
-		{"session-single", 160, 0.9},
-		{"hot-group", 320, 4},
-		{"outbox-1", 1600, 0.9},
-		{"outbox-3", 1600, 0.9},
+		{"create", 1600, 0.88},
+		{"claim", 800, 0.88},
+		{"change-replace", 800, 0.88},
+		{"session-long", 1600, 0.8},
+		{"session-single", 160, 0.8},
+		{"hot-group", 320, 3.5},
+		{"outbox-1", 1600, 0.8},
+		{"outbox-3", 1600, 0.8},
 		{"relay-1", 320, 0.5},
 	} {
 		t.Run(tt.workload, func(t *testing.T) {

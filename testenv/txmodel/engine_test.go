@@ -79,6 +79,7 @@ func playAndCheck(t *testing.T, s *scenario) {
 	defer w.broker.Close()
 
 	w.play()
+	synctest.Wait() // a handler that outlived its worker has ended its claim since
 	w.check()
 	if !t.Failed() {
 		return

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/Azure/go-amqp"
@@ -43,15 +45,29 @@ type node struct {
 	waiting  sync.Map      // response channels by request ID
 	ended    chan struct{} // closed when the response link fails
 	err      error         // the cause; set before ended is closed
+	detached atomic.Bool   // set when either link is found to be detached
+	usedAt   time.Time     // guarded by Broker.sem
 }
 
-// node returns the links to a path, opening them if needed. They last as long as the connection.
+// maxIdle is how long unused links are trusted. Only calls refresh a token, and the broker detaches
+// the links of an expired one. It exceeds callTimeout, so no call is still using older links.
+const maxIdle = 2 * callTimeout
+
+// node returns the links to a path. It replaces links that are detached or idle, because a request
+// that fails on them cannot always be repeated.
 func (c *connection) node(ctx context.Context, path string) (*node, error) {
 	if n := c.nodes[path]; n != nil {
-		return n, nil
+		if !n.detached.Load() && time.Since(n.usedAt) < maxIdle {
+			n.usedAt = time.Now()
+			return n, nil
+		}
+
+		delete(c.nodes, path)
+		_ = n.sender.Close(ctx)
+		_ = n.receiver.Close(ctx)
 	}
 
-	n := &node{reply: "reply-" + rand.Text(), ended: make(chan struct{})}
+	n := &node{reply: "reply-" + rand.Text(), ended: make(chan struct{}), usedAt: time.Now()}
 	var err error
 	if n.sender, err = c.session.NewSender(ctx, path, nil); err != nil {
 		return nil, err
@@ -79,6 +95,7 @@ func (n *node) route() {
 		received, err := n.receiver.Receive(context.Background(), nil)
 		if err != nil {
 			n.err = err
+			n.detached.Store(true)
 			return
 		}
 
@@ -103,6 +120,9 @@ func (n *node) call(ctx context.Context, entity string, m *amqp.Message) (*amqp.
 	defer n.waiting.Delete(id)
 
 	if err := n.sender.Send(ctx, m, nil); err != nil {
+		if _, detached := errors.AsType[*amqp.LinkError](err); detached {
+			n.detached.Store(true)
+		}
 		return nil, err
 	}
 

@@ -186,6 +186,7 @@ func firstSource(config servicebus.Config) string {
 func withDefaults(q *servicebus.Queue) servicebus.Queue {
 	q.LockDuration = cmp.Or(q.LockDuration, time.Minute)
 	q.MaxDeliveryCount = cmp.Or(q.MaxDeliveryCount, 10)
+	q.DefaultMessageTimeToLive = cmp.Or(q.DefaultMessageTimeToLive, time.Hour)
 	q.DuplicateDetectionHistoryTimeWindow = cmp.Or(q.DuplicateDetectionHistoryTimeWindow, 10*time.Minute)
 	return *q
 }

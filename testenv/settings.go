@@ -31,10 +31,13 @@ func (e *Env) Settings() []Setting {
 		{"COSMOS_CONTAINER", e.Container},
 		{"WORKER_LOCK_DURATION", e.Queue.LockDuration.String()},
 		{"WORKER_MAX_DELIVERY_COUNT", strconv.Itoa(e.Queue.MaxDeliveryCount)},
-		{"WORKER_MESSAGE_TTL", e.Queue.DefaultMessageTimeToLive.String()},
+		{"WORKER_MESSAGE_TTL", min(e.Queue.DefaultMessageTimeToLive, maxMessageTTL).String()},
 		{"WORKER_DUPLICATE_DETECTION_WINDOW", e.duplicateWindow().String()},
 	}...)
 }
+
+// maxMessageTTL is the longest time to live that the worker accepts. It stands for an unlimited one.
+const maxMessageTTL = 100 * 365 * 24 * time.Hour
 
 // subscriptionsInfix separates the topic and subscription names in a path.
 const subscriptionsInfix = "/Subscriptions/"

@@ -25,6 +25,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/orderworker/orderworker/testenv"
@@ -38,6 +39,9 @@ type Env struct {
 	*workertest.Env
 	t       workertest.TB
 	environ []string
+
+	workerFailed atomic.Bool
+	children     []*Child
 }
 
 // Start creates an environment that is closed when the test ends. adjust may be nil. Each setting
@@ -128,22 +132,27 @@ func usesDefaultStore(p app.Program) bool {
 
 // A Worker is a program running in the test process.
 type Worker struct {
-	t              workertest.TB
 	cancel         context.CancelFunc
 	stdout, stderr bytes.Buffer
-	exitCode       chan int
-	stopped        bool
+	done           chan struct{}
 }
 
 // Work starts a program's worker with extra flags. It runs until [Worker.Stop] or the end of the
-// test.
+// test. If it exits with an error, the test fails at once with the worker's output.
 func (e *Env) Work(p app.Program, flags ...string) *Worker {
 	e.t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(e.t.Context()))
-	w := &Worker{t: e.t, cancel: cancel, exitCode: make(chan int, 1)}
+	w := &Worker{cancel: cancel, done: make(chan struct{})}
 
 	process := e.process(p, append([]string{"run"}, flags...), &w.stdout, &w.stderr)
-	go func() { w.exitCode <- app.Run(ctx, p, process) }()
+	go func() {
+		defer close(w.done)
+		if code := app.Run(ctx, p, process); code != 0 {
+			e.t.Errorf("apptest: the worker exited with %d\n%s\n%s", code, &w.stdout, &w.stderr)
+			e.workerFailed.Store(true)
+		}
+	}()
+
 	e.t.Cleanup(func() { w.Stop() })
 	return w
 }
@@ -151,16 +160,38 @@ func (e *Env) Work(p app.Program, flags ...string) *Worker {
 // Stop stops the worker and returns the counts of its outcomes, by the names in its summary line,
 // such as "created".
 func (w *Worker) Stop() map[string]int {
-	w.t.Helper()
 	w.cancel()
-	if !w.stopped {
-		w.stopped = true
-		if code := <-w.exitCode; code != 0 {
-			w.t.Errorf("apptest: the worker exited with %d\n%s\n%s", code, &w.stdout, &w.stderr)
-		}
-	}
-
+	<-w.done
 	return counts(w.stdout.Bytes())
+}
+
+const pollInterval = 5 * time.Millisecond
+
+// WaitUntilSettled waits until every message is completed or dead-lettered. It fails the test if
+// that takes longer than limit, or as soon as a worker of [Env.Work] has failed.
+func (e *Env) WaitUntilSettled(limit time.Duration) {
+	e.t.Helper()
+	deadline := time.Now().Add(limit)
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
+
+	for ; ; <-poll.C {
+		c, err := e.Services.Broker.Counts(e.Services.Queue.Name)
+		left := c.Active + c.Locked + c.Deferred + c.Scheduled
+
+		switch {
+		case err != nil:
+			e.t.Fatalf("apptest: %v", err)
+		case left == 0:
+		case e.workerFailed.Load():
+			e.t.Fatalf("apptest: a worker has failed, and %d messages are still on the queue: %+v", left, c)
+		case time.Now().After(deadline):
+			e.t.Fatalf("apptest: after %v, %d messages are still on the queue: %+v%s", limit, left, c, e.childExits())
+		default:
+			continue
+		}
+		return
+	}
 }
 
 // counts adds up the summary lines of a log.

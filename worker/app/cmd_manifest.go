@@ -161,10 +161,11 @@ func (c config) migrate(ctx context.Context, out io.Writer, m worker.Migration, 
 }
 
 // warnUnset names the settings that a migration changes although they were not given. Operators may
-// expect them to be inherited, as in other commands.
+// expect them to be inherited, as in other commands. A program's Defaults count as given, as its Key
+// and Partition do.
 func (c config) warnUnset(out io.Writer, next, recorded manifest.Identity) {
 	warn := func(name, value, previous string) {
-		if _, given := c.Given(name); !given && value != previous {
+		if _, given := c.Given(name); !given && c.program.Defaults[name] == "" && value != previous {
 			fmt.Fprintf(out, "warning: %s is not set, so it takes its default. To keep it, set it to %q.\n",
 				name, previous)
 		}

@@ -128,6 +128,21 @@ func TestManifest_MigrateWarnsOfUnsetSettings(t *testing.T) {
 	require.NotContains(t, d.Run(p, "manifest", "migrate", "--consumer=eu"), "warning")
 }
 
+func TestManifest_MigrateAcceptsProgramDefaults(t *testing.T) {
+	t.Parallel()
+	d, p := newDeployment(t), subscriber()
+	d.consume(p, "m1")
+
+	for name, value := range map[string]string{
+		"WORKER_PARTITION": "body:/orderId", "WORKER_KEY": "body:/orderId", "WORKER_CONSUMER": "eu",
+	} {
+		p.Defaults = map[string]string{name: value}
+		out := d.Run(p, "manifest", "migrate")
+		require.Contains(t, out, "change:", name)
+		require.NotContains(t, out, "warning", name)
+	}
+}
+
 func TestManifest_GetNamesTheFormerKey(t *testing.T) {
 	t.Parallel()
 	d, p := newDeployment(t), subscriber()

@@ -68,7 +68,7 @@ type Response struct {
 type Committer struct {
 	pipeline  *Pipeline
 	observers observers
-	// stopped is closed by stop, when Run returns.
+	// stopped is closed by stop, which Close calls.
 	stopped chan struct{}
 	stop    func()
 }
@@ -93,11 +93,11 @@ func NewCommitter(c Config, s Store) (*Committer, error) {
 	return &Committer{pipeline: p, observers: all, stopped: stopped, stop: stop}, nil
 }
 
-// Run relays unsent messages until ctx ends, and then closes the sender. It is required unless a
-// [Worker] with the same container and destinations is always running.
+// Run relays unsent messages until ctx ends, and then closes c and the sender. It is required
+// unless a [Worker] with the same container and destinations is always running.
 func (c *Committer) Run(ctx context.Context) {
 	defer c.pipeline.outboxes.close()
-	defer c.stop()
+	defer c.Close()
 
 	relay := outboxRelay{
 		outboxes:    c.pipeline.outboxes,
@@ -108,6 +108,11 @@ func (c *Committer) Run(ctx context.Context) {
 	relay.run(ctx)
 	<-ctx.Done()
 }
+
+// Close ends the background attempts to release claims after a store outage; those claims run out
+// instead. Without [Committer.Run], call it before closing the store. It closes neither the store
+// nor the sender, which a [Worker] may share, and may be called more than once.
+func (c *Committer) Close() { c.stop() }
 
 // Commit runs h for a new request, commits its effects and sends its messages. For a repeated
 // request it returns the stored outcome. If a document that h read changes before the commit, h

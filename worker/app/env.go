@@ -94,6 +94,10 @@ func (c config) setUp(ctx context.Context, sys system, store driver.Store, t *te
 	}
 
 	e.Committer = committer
+	e.OnStop(func(context.Context) error {
+		committer.Close()
+		return nil
+	})
 	if wc.Outbox.Sender != nil {
 		e.OnStop(wc.Outbox.Sender.Close)
 	}

@@ -24,8 +24,9 @@ func archivePartID(id string, n int) string {
 	return fmt.Sprintf("%s%s.archive-%d", actionIDPrefix, id, n)
 }
 
-// Archive stores data of any size under id, which must not be reused for other data. Cosmos DB
-// deletes it after retention, provided that time to live is enabled on the container.
+// Archive stores data of any size under id. If id is taken, the stored data is kept; only data of up
+// to 1 MiB may reuse an id. Cosmos DB deletes it after retention, provided that time to live is
+// enabled on the container.
 func (l *Journal) Archive(ctx context.Context, id string, data []byte, retention time.Duration) error {
 	parts := max(1, (len(data)+archivePartSize-1)/archivePartSize)
 

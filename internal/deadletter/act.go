@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/deadletter/placement"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -20,12 +21,24 @@ type attempt struct {
 	out    Outcome
 	remove func(context.Context) error // completes the locked message
 	notice string                      // follows the outcome's detail, and needs no confirmation
+	// started is the time that a resubmitted copy carries.
+	started time.Time
+
+	// source is the message that the action starts from. For a line it is the original, if known.
+	source *DeadLetter
+	// originalNames holds the names of the message that the action corrects, if it does.
+	originalNames []placement.Digest
+	// history is nil if the action applies nothing.
+	history   *placement.History
+	placement placement.Placement
+	// mayLand is true if the store may have accepted a write that failed, or may still accept it.
+	mayLand bool
 }
 
 func (r *run) attempt(step PlanStep, item Item) *attempt {
 	id, _ := item.DeadLetter.MessageID()
 	out := Outcome{Sequence: item.DeadLetter.Sequence, MessageID: id, Action: step.Action, Verdict: item.Verdict.Kind}
-	a := &attempt{run: r, step: step, item: item, out: out}
+	a := &attempt{run: r, step: step, item: item, out: out, started: time.Now(), source: item.DeadLetter}
 	a.entry = a.newEntry()
 	return a
 }
@@ -54,9 +67,13 @@ func (r *run) act(ctx context.Context, step PlanStep, l *DeadLetter, remove func
 			a.finish(ctx)
 		}
 	case a.out.Result != "" || !a.allowed(ctx) || !a.firstOfKey(ctx) || !a.archive(ctx) || !a.recordIntent(ctx):
-	case a.effect(ctx):
+	case a.place(ctx) && a.effect(ctx):
 		a.finish(ctx)
 	default:
+		if a.harmless() {
+			a.withdraw(ctx)
+		}
+
 		// The intent is journalled and the message is untouched, so a failure here loses only the
 		// explanation.
 		_ = a.record(ctx, Failed, a.out.Result, a.out.Detail)
@@ -90,7 +107,7 @@ func (a *attempt) allowed(ctx context.Context) bool {
 	}
 
 	if a.step.Action == Discard && !a.Command.Choice.Acknowledged {
-		v = a.withCorrections(ctx, a.item).Verdict
+		v = a.WithCorrections(ctx, a.item).Verdict
 	}
 
 	offer := OfferOf(a.step.Action, l, v, a.settings, a.Command.Choice, time.Now())
@@ -201,6 +218,7 @@ func (a *attempt) effect(ctx context.Context) bool {
 func (a *attempt) reprocess(ctx context.Context, l *DeadLetter) bool {
 	result := a.pipeline.Process(context.WithoutCancel(ctx), l.Received())
 	a.entry.HandlerRejected = result.Cause == worker.CauseRejected
+	a.mayLand = result.Cause == worker.CauseUncertain || result.Cause == worker.CauseMisconfigured
 	a.out.RetryAfter = result.RetryAfter
 	unsent := ""
 	if result.Unsent {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/internal/deadletter/placement"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -127,7 +128,8 @@ type run struct {
 	// deadline ends the wait for an unavailable store. Zero waits indefinitely.
 	deadline time.Time
 	resubmits
-	correctionCache correctionCache
+	splits         splits
+	placementStore placement.Store
 	// failedBefore holds the failures of earlier runs of the plan, by sequence number.
 	failedBefore map[int64]Entry
 	// largest is the size of the largest selected message.
@@ -149,11 +151,12 @@ func (r *Reviewer) newRun(a Application) *run {
 
 	p.Concurrency, p.MaxFailures = cmp.Or(p.Concurrency, 8), cmp.Or(p.MaxFailures, 10)
 	run := &run{
-		Reviewer:    r,
-		Application: a,
-		steps:       map[int64]PlanStep{},
-		summary:     Summary{Steps: len(a.Steps), Counts: map[Result]int{}},
-		starts:      rate.NewLimiter(p.limit(), 1),
+		Reviewer:       r,
+		Application:    a,
+		steps:          map[int64]PlanStep{},
+		summary:        Summary{Steps: len(a.Steps), Counts: map[Result]int{}},
+		placementStore: placementStore{r},
+		starts:         rate.NewLimiter(p.limit(), 1),
 	}
 
 	run.expected = map[string]bool{}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,8 +19,9 @@ import (
 type archiveKind string
 
 const (
-	messageArchive archiveKind = "message" // one encoded AMQP message
-	outboxArchive  archiveKind = "outbox"  // outgoing messages as JSON Lines
+	messageArchive   archiveKind = "message"   // one encoded AMQP message
+	outboxArchive    archiveKind = "outbox"    // outgoing messages as JSON Lines
+	placementArchive archiveKind = "placement" // one record of a placement log
 )
 
 // replacedPrefix marks the archive ID of a message whose correction has another key or
@@ -76,6 +78,30 @@ func (r *Reviewer) Archived(ctx context.Context, id string) (*DeadLetter, error)
 	}
 
 	return l, err
+}
+
+// corrected reports whether the journal has an edit or an import that may have applied another
+// version of l. The archive cannot say so: it is immutable, and the correction may come later.
+func (r *Reviewer) corrected(ctx context.Context, l *DeadLetter) (bool, error) {
+	if l.Sequence == 0 {
+		return false, nil
+	}
+
+	// The hour allows for a difference between the broker's clock and the operator's.
+	from := time.Now().AddDate(0, 0, -r.settings.HistoryDays())
+	if enqueued := l.EnqueuedAt.Add(-time.Hour); enqueued.After(from) {
+		from = enqueued
+	}
+
+	actions, _, err := Actions(ctx, r.journal, Query{From: from, Queue: r.settings.Queue, Sequence: l.Sequence})
+	if err != nil {
+		return false, fmt.Errorf("look for corrections in the journal: %w", err)
+	}
+
+	return slices.ContainsFunc(actions, func(e Entry) bool {
+		correction := e.Action == Edit || e.Origin == FromFile
+		return correction && e.EnqueuedAt.Equal(l.EnqueuedAt) && e.Result != string(Rejected)
+	}), nil
 }
 
 // ArchivedOutbox returns the data that [Reviewer.Record] archived, or [ErrNotArchived].

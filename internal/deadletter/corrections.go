@@ -5,255 +5,209 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
+	"strconv"
 	"time"
 
-	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/internal/deadletter/placement"
 )
 
-// A correction under another key or partition leaves no record under the message's own, and a
-// resubmitted copy has none while it is queued. Only the journal shows that applying the message
-// now would apply it a second time.
-
-// correctedWarning is the warning for a message that was corrected.
-func (s Settings) correctedWarning() string {
-	return s.Terms.Fill("This message was already corrected or imported, so this can create a second set of " +
-		"[[documents]] and repeat its external calls.")
-}
-
-// resubmittedWarning is the warning for moving a message that was resubmitted.
-const resubmittedWarning = "This message was resubmitted under its own key and partition, so both that copy and " +
-	"this one can be applied. If the copy was dead-lettered again, correct that dead letter instead."
+// The warnings for a message that an earlier action has put under another key or partition.
+const (
+	correctedWarning = "This message was already corrected or imported, so this can create a second set of " +
+		"[[documents]] and repeat its external calls."
+	resubmittedWarning = "This message was resubmitted under another key or partition than this action uses, so both " +
+		"can be applied. If the copy was dead-lettered again, correct that dead letter instead."
+	attemptedWarning = "Another action has applied this message under a different key or partition, or may still " +
+		"do so. This can apply it a second time."
+)
 
 // discardsCorrection is the warning for discarding a message whose correction may hold a claim.
 const discardsCorrection = "If a correction of this message did not commit, its external calls may have been made. " +
 	"Check the journal, and finish the correction before discarding the original."
 
-// An Identity is what the copies of a message share. The hash tells them from a different message
-// with the same key.
-type Identity struct {
-	DocumentID string `json:"documentId,omitempty"`
-	// Partition is empty if the key determines it.
-	Partition string `json:"partition,omitempty"`
-	Hash      string `json:"hash,omitempty"`
-}
-
-func (s Settings) identityOf(i Item) Identity {
-	return Identity{i.DocumentID, s.explicitPartition(i.partition), i.Verdict.ArrivedHash}
-}
-
-// source returns the message that the action started from.
-func (e Entry) source() Identity {
-	if e.Original != (Identity{}) {
-		return e.Original
-	}
-	return e.own()
-}
-
-// own returns the message that the action was given, which for an import is the line.
-func (e Entry) own() Identity { return Identity{e.DocumentID, e.Partition, e.ArrivedHash} }
-
-// appliesUnder reports whether the action applied or sent its message under i's key and partition.
-func (e Entry) appliesUnder(i Identity) bool {
-	if e.Action == Edit {
-		return e.ReplacedBy == i.DocumentID && e.ReplacedIn == i.Partition
-	}
-	return e.DocumentID == i.DocumentID && e.Partition == i.Partition
-}
-
-// isAbout reports whether the action was on l itself, and not on a copy of it.
-func (e Entry) isAbout(l *DeadLetter) bool {
-	return l.Sequence != 0 && e.Sequence == l.Sequence && e.EnqueuedAt.Equal(l.EnqueuedAt)
-}
-
-// effective returns the entries of the actions that may have had an effect.
-func (r *Reviewer) effective(ctx context.Context, q Query) ([]Entry, error) {
-	q.Queue = r.settings.Queue
-
-	var found []Entry
-	harmless := map[string]bool{}
-	for e, err := range r.journal.Entries(ctx, q) {
-		if err != nil {
-			return nil, fmt.Errorf("look for corrections in the journal: %w", err)
-		}
-
-		found = append(found, e)
-		// With claims, a run that did not commit may still have made an external call.
-		if e.Result == string(Rejected) && !r.settings.Claims {
-			harmless[e.ActionID] = true
-		}
+// names returns what the copies of a message share. A message with other content has other names,
+// so it can still use the key.
+func (s Settings) names(i Item) []placement.Digest {
+	// The content also identifies a message that has no key, or whose key changes with the settings.
+	content := placement.DigestOf(append([]string{"content"}, i.DeadLetter.contentFields()...)...)
+	if i.Verdict.ArrivedHash == "" || i.DocumentID == "" {
+		return []placement.Digest{content}
 	}
 
-	return slices.DeleteFunc(found, func(e Entry) bool { return harmless[e.ActionID] }), nil
+	key := placement.DigestOf("key", i.DocumentID, s.explicitPartition(i.partition), i.Verdict.ArrivedHash)
+	return []placement.Digest{key, content}
 }
 
-// historyStart returns the time from which the journal is searched.
-func (r *Reviewer) historyStart() time.Time {
-	return time.Now().AddDate(0, 0, -r.settings.HistoryDays())
+// contentFields returns the body, and the other fields that a key or a partition can come from.
+func (l *DeadLetter) contentFields() []string {
+	id, _ := l.MessageID()
+	body, _ := l.Content()
+	return []string{
+		id, l.Subject(), l.SessionID(), fmt.Sprint(l.properties().CorrelationID),
+		fmt.Sprint(l.Message.Annotations["x-opt-partition-key"]), l.ownProperties(), string(body),
+	}
 }
 
-// corrected reports whether the journal has an edit or an import that may have applied another
-// version of l. The archive cannot say so: it is immutable, and the correction may come later.
-func (r *Reviewer) corrected(ctx context.Context, l *DeadLetter) (bool, error) {
+// positionNames returns the only name that a line shares with its original if the original is gone.
+// A message that was never in the queue has none.
+func (l *DeadLetter) positionNames() []placement.Digest {
 	if l.Sequence == 0 {
-		return false, nil
-	}
-
-	// The hour allows for a difference between the broker's clock and the operator's.
-	from := r.historyStart()
-	if enqueued := l.EnqueuedAt.Add(-time.Hour); enqueued.After(from) {
-		from = enqueued
-	}
-
-	found, err := r.effective(ctx, Query{From: from, Sequence: l.Sequence})
-	corrects := func(e Entry) bool { return (e.Action == Edit || e.Origin == FromFile) && e.isAbout(l) }
-	return slices.ContainsFunc(found, corrects), err
-}
-
-// withCorrections completes a verdict for the offer to discard. A correction that fails leaves its
-// claim under the corrected key, where the verdict does not look.
-func (r *Reviewer) withCorrections(ctx context.Context, item Item) Item {
-	if r.settings.Claims && r.journal != nil && !item.Verdict.Kind.processed() {
-		corrected, err := r.corrected(ctx, item.DeadLetter)
-		item.Verdict.correctionTried = corrected || err != nil // an unreadable journal rules nothing out
-	}
-	return item
-}
-
-// correctionCache spares a run the journal queries for each of its messages.
-type correctionCache struct {
-	mu sync.Mutex
-	// The maps are nil until the journal is read.
-	bySequence map[int64][]*Entry
-	bySource   map[string][]*Entry // by document ID
-	// lines holds the lines of this import that were allowed, by sequence number.
-	lines map[int64][]*Entry
-}
-
-// load reads the edits and imports, and for an import also the resubmits. A sender's duplicate can
-// arrive after the correction, so the search does not start at the enqueue time.
-func (c *correctionCache) load(ctx context.Context, r *run) error {
-	if c.bySequence != nil {
 		return nil
 	}
-
-	queries := []Query{{Action: Edit}, {Origin: FromFile}}
-	if r.Command.Origin == FromFile {
-		queries = append(queries, Query{Action: Resubmit})
-	}
-
-	var all []Entry
-	for _, q := range queries {
-		q.From = r.historyStart()
-		found, err := r.effective(ctx, q)
-		// A role without the query permission can still apply messages.
-		if _, denied := errors.AsType[*worker.MisconfiguredError](err); err != nil && !denied {
-			return err
-		}
-		all = append(all, found...)
-	}
-
-	c.bySequence, c.bySource = map[int64][]*Entry{}, map[string][]*Entry{}
-	c.lines = map[int64][]*Entry{}
-	for _, e := range all {
-		c.bySequence[e.Sequence] = append(c.bySequence[e.Sequence], &e)
-		c.addSource(&e)
-	}
-
-	return nil
+	return []placement.Digest{placement.DigestOf("position", fmt.Sprint(l.Sequence, l.EnqueuedAt.UnixMilli()))}
 }
 
-func (c *correctionCache) addSource(e *Entry) {
-	if id := e.source().DocumentID; id != "" {
-		c.bySource[id] = append(c.bySource[id], e)
+func (s Settings) placeOf(i Item) placement.Place {
+	p := placement.Place{Key: placement.DigestOf(i.DocumentID)}
+	if partition := s.explicitPartition(i.partition); partition != "" {
+		p.Partition = placement.DigestOf(partition)
+	}
+	return p
+}
+
+// copyDigest identifies a copy of l by the resubmit properties that it carries.
+func (l *DeadLetter) copyDigest(count int, sent time.Time) placement.Digest {
+	id, _ := l.MessageID()
+	return placement.DigestOf(id, strconv.Itoa(count), strconv.FormatInt(sent.UnixMilli(), 10))
+}
+
+// isCopyOf reports whether l is the copy that p sent. That copy has left the queue.
+func (l *DeadLetter) isCopyOf(p placement.Placement) bool {
+	return p.Copy == l.copyDigest(l.resubmitCount())
+}
+
+// placementWarnings adds a warning for each placement that puts the message at another place.
+func (s Settings) placementWarnings(o *Offer, live []placement.Placement, l *DeadLetter, to placement.Place) {
+	for _, p := range live {
+		switch {
+		case !p.Place.Differs(to) || l.isCopyOf(p):
+		case len(p.Links) > 0:
+			o.warn(s.Terms.Fill(correctedWarning))
+		case p.Copy != "":
+			o.warn(resubmittedWarning)
+		default:
+			o.warn(attemptedWarning)
+		}
 	}
 }
 
-// about returns the entries of actions on l, or on another message with one of its identities.
-func (c *correctionCache) about(l *DeadLetter, identities ...Identity) []*Entry {
-	var found []*Entry
-	for _, e := range c.bySequence[l.Sequence] {
-		if e.isAbout(l) {
-			found = append(found, e)
-		}
-	}
-
-	returned, _ := l.resubmitCount()
-	addCopies := func(i Identity) {
-		for _, e := range c.bySource[i.DocumentID] {
-			from := e.source()
-			isCopy := from.Hash == i.Hash && mayBeSamePartition(from.Partition, i.Partition) && !e.isAbout(l)
-			// A copy that has come back is no longer in the queue.
-			cameBack := returned > 0 && e.Action == Resubmit && e.appliesUnder(from)
-			if isCopy && !cameBack && !slices.Contains(found, e) {
-				found = append(found, e)
-			}
-		}
-	}
-
-	for _, i := range identities {
-		addCopies(i)
-	}
-
-	// A correction that was sent to the queue can be dead-lettered and corrected in turn.
-	for next := 0; next < len(found); next++ {
-		if e := found[next]; e.Action == Resubmit && e.Origin == FromFile {
-			addCopies(e.own())
-		}
-	}
-
-	return found
+// placements is the part of a verdict that comes from the message's history.
+type placements struct {
+	live []placement.Placement
+	// own is the message's own place.
+	own placement.Place
+	// unread is true if the history could not be read, which rules nothing out.
+	unread bool
 }
 
-// repeatedBy returns the earlier lines of the file that were exported from l, like line. It omits
-// those that were split from it: edited lines with different content are all wanted.
-func (c *correctionCache) repeatedBy(line Entry, l *DeadLetter) []*Entry {
-	var found []*Entry
-	for _, e := range c.lines[l.Sequence] {
-		unedited := e.own() == line.Original || line.own() == e.Original
-		if e.isAbout(l) && (unedited || e.ArrivedHash == line.ArrivedHash) {
-			found = append(found, e)
-		}
+// mayHaveCalled reports whether a correction may have made external calls for l.
+func (p placements) mayHaveCalled(l *DeadLetter, s Settings) bool {
+	corrects := func(p placement.Placement) bool { return len(p.Links) > 0 && !l.isCopyOf(p) }
+	return s.Claims && (p.unread || slices.ContainsFunc(p.live, corrects))
+}
+
+// WithCorrections completes an item's verdict, so that its offers warn of what other actions have
+// done with the message and its copies.
+func (r *Reviewer) WithCorrections(ctx context.Context, item Item) Item {
+	if r.journal == nil || item.Verdict.Kind.processed() || item.Verdict.Kind == Undecided {
+		return item
 	}
 
-	return found
+	h, err := placement.Read(ctx, placementStore{r}, r.settings.names(item))
+	item.Verdict.placements = placements{live: h.Live(), own: r.settings.placeOf(item), unread: err != nil}
+	return item
 }
 
 // checkCorrections adds a warning to an offer that would apply target, if the message or a copy of
 // it has gone to another key or partition. If it returns false, it has set the outcome.
 func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Item) bool {
-	applies := a.step.Action != Discard && a.step.Action != Resolve && !target.Verdict.Kind.processed()
-	if !applies || offer.Refused != "" || a.Command.Choice.Acknowledged || a.journal == nil {
+	if a.step.Action == Discard || a.step.Action == Resolve || offer.Refused != "" || a.journal == nil {
 		return true
 	}
 
-	cache := &a.correctionCache
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
-
-	if err := cache.load(ctx, a.run); err != nil {
-		return a.stored(err, "Nothing was done")
+	// A correction that is applied already still takes the place of its original.
+	applied := target.Verdict.Kind.processed()
+	if applied && a.step.Action != Edit {
+		return true
 	}
 
-	to := a.settings.identityOf(target)
+	a.placement = placement.Placement{Action: a.entry.ActionID, Place: a.settings.placeOf(target)}
+	names := a.settings.names(target)
+
 	l := a.item.DeadLetter
-	earlier := cache.about(l, a.entry.Original, a.settings.identityOf(a.item), to)
-	for _, e := range append(earlier, cache.repeatedBy(a.entry, l)...) {
-		switch {
-		case e.appliesUnder(to):
-		case e.Action == Resubmit && e.Origin != FromFile:
-			offer.warn(resubmittedWarning)
-		default:
-			offer.warn(a.settings.correctedWarning())
-		}
+	if a.step.Action == Edit {
+		a.originalNames = append(a.settings.names(a.item), l.positionNames()...)
+	}
+	if len(a.originalNames) > 0 {
+		names = append(names, a.originalNames...)
+		a.placement.Links = names
 	}
 
-	// Another line of the file may be a copy of this message, or be exported from it too.
-	if a.Command.Origin == FromFile && offer.Warning == "" {
-		line := new(a.entry)
-		cache.addSource(line)
-		cache.lines[l.Sequence] = append(cache.lines[l.Sequence], line)
+	if a.step.Action == Resubmit {
+		count, _ := l.resubmitCount()
+		a.placement.Copy = l.copyDigest(count+1, a.started)
+	}
+
+	var err error
+	if a.history, err = placement.Read(ctx, a.placementStore, names); err != nil {
+		return a.stored(err, "Nothing was done because earlier corrections could not be read")
+	}
+
+	live := a.history.Live()
+	if a.Command.Origin == FromFile && len(a.originalNames) > 0 {
+		live = a.splits.withoutParts(live, a.placement.Action, target)
+	}
+	if !applied {
+		a.settings.placementWarnings(offer, live, a.source, a.placement.Place)
 	}
 
 	return true
+}
+
+// place records where the action applies its message, unless another action has just chosen another
+// place. If it returns false, it has set the outcome.
+func (a *attempt) place(ctx context.Context) bool {
+	if a.history == nil {
+		return true
+	}
+
+	var returned []string
+	for _, p := range a.history.Live() {
+		if a.source.isCopyOf(p) {
+			returned = append(returned, p.Action)
+		}
+	}
+
+	err := a.history.Add(ctx, a.placement, returned)
+	if err == nil {
+		return true
+	}
+
+	a.withdraw(ctx)
+	if errors.Is(err, placement.ErrOvertaken) {
+		return a.setResult(Refused, "This message was already corrected, imported or resubmitted by another action "+
+			"that uses a different key or partition. Check the journal before you try again.")
+	}
+
+	return a.stored(err, "Nothing was done because the action could not be recorded")
+}
+
+// harmless reports whether a failed action can have no effect that the message's verdict would miss.
+// With claims, a rejected run may have made an external call. The verdict shows that claim only if
+// the message has never had another form.
+func (a *attempt) harmless() bool {
+	if a.history == nil {
+		return false
+	}
+
+	rejected := a.out.Result == Rejected && !a.mayLand
+	return a.out.Result == Refused || rejected && (!a.settings.Claims || !a.history.Linked())
+}
+
+// withdraw frees the message for other places. If that fails, a later action needs a confirmation.
+func (a *attempt) withdraw(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+
+	_ = a.history.Withdraw(ctx, a.placement.Action)
 }

@@ -1,7 +1,11 @@
 package deadletter_test
 
 import (
+	"context"
+	"errors"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -48,7 +52,6 @@ func TestCorrection_CoversTheSendersDuplicates(t *testing.T) {
 				n, earlier := w.exhausted(), w.exhausted()
 				require.Equal(t, deadletter.Applied, rekey(w, n).Result)
 				time.Sleep(72 * time.Hour)
-				w.review = w.reviewer()
 
 				for _, duplicate := range []int64{earlier, w.exhausted()} {
 					requireRefused(t, w.act(command(deadletter.Reprocess), duplicate)[0], "already corrected")
@@ -292,6 +295,149 @@ func TestCorrection_FollowsCorrectionsThroughTheQueue(t *testing.T) {
 				requireRefused(t, again, "already corrected")
 				require.Equal(t, 2, w.calls)
 			})
+		})
+	}
+}
+
+// gatedJournal holds the first write of each action until all of them have made their checks.
+type gatedJournal struct {
+	deadletter.Journal
+	gate *sync.WaitGroup
+}
+
+func (j gatedJournal) Append(ctx context.Context, e deadletter.Entry) error {
+	if e.State == deadletter.Intended {
+		j.gate.Done()
+		j.gate.Wait()
+	}
+	return j.Journal.Append(ctx, e)
+}
+
+func TestCorrection_AdmitsOneOfTwoOperators(t *testing.T) {
+	for _, other := range []string{"pay", "b"} {
+		for _, as := range []deadletter.Action{deadletter.Reprocess, deadletter.Resubmit} {
+			t.Run(other+"/"+string(as), func(t *testing.T) {
+				withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+					n := w.exhausted()
+					lines := []*deadletter.DeadLetter{w.line(n, "a", "10"), w.line(n, other, "10")}
+
+					var gate, work sync.WaitGroup
+					gate.Add(len(lines))
+					results, errs := make([]deadletter.Result, len(lines)), make([]error, len(lines))
+					for i, c := range []deadletter.Command{newKey(deadletter.Reprocess), newKey(as)} {
+						c.Choice.Acknowledged = true // neither operator can have seen the other's action
+						r := deadletter.NewReviewer(w.broker(), w.pipeline, gatedJournal{w.journal, &gate}, w.settings)
+						work.Go(func() {
+							var out deadletter.Outcome
+							out, errs[i] = r.ImportOne(t.Context(), c, lines[i])
+							results[i] = out.Result
+						})
+					}
+					work.Wait()
+
+					require.NoError(t, errors.Join(errs...))
+					require.Contains(t, results, deadletter.Refused)
+					require.Equal(t, 1, w.calls/2+w.count("orders").Active, results)
+				})
+			})
+		}
+	}
+}
+
+func TestCorrection_CoversAResubmittedCorrectionOfAMovedOriginal(t *testing.T) {
+	withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+		n := w.exhausted()
+		require.Equal(t, deadletter.Resubmitted,
+			imported(t, w.review, command(deadletter.Resubmit), w.line(n, "pay", "7")).Result)
+		w.deadLetterAll(reason.MaxDeliveryCountExceeded)
+
+		requireRefused(t, w.rekey(n, "moved"), "already corrected")
+		move := acknowledged(deadletter.Reprocess)
+		require.Equal(t, deadletter.Applied, imported(t, w.review, move, w.line(n, "moved", "7")).Result)
+
+		requireRefused(t, w.act(command(deadletter.Reprocess), n+1)[0], "already corrected")
+		require.Equal(t, 2, w.calls)
+	})
+}
+
+func TestCorrection_WarnsOfTheCopyThatIsStillQueued(t *testing.T) {
+	withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+		n, duplicate := w.exhausted(), w.exhausted()
+		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), n)[0].Result)
+		w.deadLetterAll(reason.MaxDeliveryCountExceeded)
+		time.Sleep(time.Second)
+		require.Equal(t, deadletter.Resubmitted, w.act(command(deadletter.Resubmit), duplicate)[0].Result)
+
+		requireRefused(t, w.rekey(duplicate+1, "moved"), "was resubmitted")
+	})
+}
+
+func TestCorrection_ShowsInTheOffersAndPlansOfDuplicates(t *testing.T) {
+	withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+		n, duplicate := w.exhausted(), w.exhausted()
+		require.Equal(t, deadletter.Applied, w.rekey(n, "pay2").Result)
+
+		item, err := w.review.Find(t.Context(), duplicate)
+		require.NoError(t, err)
+		offer := deadletter.OfferOf(
+			deadletter.Reprocess, item.DeadLetter, item.Verdict, w.settings, deadletter.Choice{}, time.Now())
+		require.Contains(t, offer.Warning, "already corrected")
+
+		edited := deadletter.Correction{Body: []byte(`{"amount":11}`)}.Apply(item.DeadLetter)
+		require.Contains(t, w.review.PreviewEdit(t.Context(), item, edited, deadletter.Choice{}).Warning, "already corrected")
+
+		plan, summary, err := w.review.Plan(t.Context(), deadletter.PlanHeader{ID: "p"}, deadletter.Planning{})
+		require.NoError(t, err)
+		require.Equal(t, 1, summary.Seen)
+		require.Empty(t, plan.Steps)
+	})
+}
+
+func TestCorrection_IsFreeAfterARejectedAttempt(t *testing.T) {
+	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+		n := w.deadLetter("TestRejects", message("m", `{"reject":"no"}`))
+		item, err := w.review.Find(t.Context(), n)
+		require.NoError(t, err)
+
+		edit := func(c deadletter.Correction) deadletter.Result {
+			o := newKey(deadletter.Edit)
+			o.Edited = map[int64]*deadletter.DeadLetter{n: c.Apply(item.DeadLetter)}
+			return w.act(o, n)[0].Result
+		}
+
+		require.Equal(t, deadletter.Rejected, w.act(command(deadletter.Reprocess), n)[0].Result)
+		require.Equal(t, deadletter.Rejected, edit(deadletter.Correction{MessageID: "a"}))
+		require.Equal(t, deadletter.Applied, edit(deadletter.Correction{MessageID: "b", Body: []byte("{}")}))
+	})
+}
+
+func TestImport_TellsASplitFromAMoveWithinTheContent(t *testing.T) {
+	for second, want := range map[string]int{`{"show":"C"}`: 1, `{"show":"C","seats":2}`: 2} {
+		withShows(t, func(t *testing.T, w byShow) {
+			exported, err := deadletter.ExportLine(w.find(w.soldOut("A")))
+			require.NoError(t, err)
+
+			var file []*deadletter.DeadLetter
+			for _, body := range []string{booking("B"), second} {
+				l, err := deadletter.ImportLine(
+					[]byte(strings.Replace(string(exported), strconv.Quote(booking("A")), strconv.Quote(body), 1)))
+				require.NoError(t, err)
+				l.ForgetKey()
+				file = append(file, l)
+			}
+
+			dry := 0
+			require.NoError(t, w.review.DryRunImport(t.Context(), newKey(deadletter.Reprocess), file,
+				func(o deadletter.Outcome) {
+					if o.Result == deadletter.WouldAct {
+						dry++
+					}
+				}))
+			require.Equal(t, want, dry, second)
+
+			s, err := w.review.Import(t.Context(), deadletter.Application{Command: newKey(deadletter.Reprocess)}, file)
+			require.NoError(t, err)
+			require.Equal(t, want, s.Counts[deadletter.Applied], second)
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 // DryRun reports what [Reviewer.Apply] would do with each step.
 func (r *Reviewer) DryRun(ctx context.Context, a Application, yield func(Outcome)) error {
 	run, numbers := r.newRun(a), map[int64]bool{}
+	run.keepPlacements()
 	for _, s := range a.Steps {
 		run.steps[s.Sequence] = s
 		numbers[s.Sequence] = true
@@ -33,6 +34,8 @@ func (r *Reviewer) DryRun(ctx context.Context, a Application, yield func(Outcome
 // DryRunImport reports what [Reviewer.Import] would do with each message.
 func (r *Reviewer) DryRunImport(ctx context.Context, c Command, messages []*DeadLetter, yield func(Outcome)) error {
 	run := r.newImport(Application{Command: c})
+	run.keepPlacements()
+
 	all := func(yield func(*DeadLetter, error) bool) {
 		for _, l := range messages {
 			if !yield(l, nil) {
@@ -41,7 +44,7 @@ func (r *Reviewer) DryRunImport(ctx context.Context, c Command, messages []*Dead
 		}
 	}
 
-	for item, err := range r.examineAll(ctx, all) {
+	for item, err := range r.examineAll(ctx, all, r.examineWithRetry) {
 		if err != nil {
 			return err
 		}
@@ -51,9 +54,14 @@ func (r *Reviewer) DryRunImport(ctx context.Context, c Command, messages []*Dead
 	return nil
 }
 
+// keepPlacements keeps the run's placements out of the store.
+func (r *run) keepPlacements() {
+	r.placementStore = dryPlacements{stored: r.placementStore, created: map[string][]byte{}}
+}
+
 func (r *run) wouldDo(ctx context.Context, s PlanStep, item Item) Outcome {
 	a := r.attempt(s, item)
-	if a.allowed(ctx) && a.firstOfKey(ctx) {
+	if a.allowed(ctx) && a.firstOfKey(ctx) && a.place(ctx) {
 		a.setResult(WouldAct, "")
 	}
 	return a.out

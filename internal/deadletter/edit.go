@@ -145,6 +145,11 @@ func (r *Reviewer) compareEdit(original, edited Item, c Choice) EditPreview {
 		}
 	}
 
+	if !edited.Verdict.Kind.processed() {
+		r.settings.placementWarnings(
+			&p.Offer, original.Verdict.placements.live, original.DeadLetter, r.settings.placeOf(edited))
+	}
+
 	return p
 }
 
@@ -167,6 +172,9 @@ func newKeyWarning(original, edited Item) string {
 		original.Key)
 }
 
+// messageIDPath is the path of a change to the MessageId.
+const messageIDPath = "Message ID"
+
 func editChanges(original, edited *DeadLetter) []Change {
 	var changes []Change
 	compare := func(name, before, after string) {
@@ -179,7 +187,7 @@ func editChanges(original, edited *DeadLetter) []Change {
 
 	oldID, _ := original.MessageID()
 	newID, _ := edited.MessageID()
-	compare("Message ID", oldID, newID)
+	compare(messageIDPath, oldID, newID)
 	compare("Subject", original.Subject(), edited.Subject())
 	for _, name := range slices.Sorted(maps.Keys(edited.Message.ApplicationProperties)) {
 		if !deadLetterProperty(name) {

@@ -51,15 +51,15 @@ func (r *Reviewer) Import(ctx context.Context, a Application, messages []*DeadLe
 	return run.summary, nil
 }
 
-// sharesOrigin reports whether lines with different MessageIds may come from one message or its
-// copies. Only the first of them is applied, so they must run in file order.
+// sharesOrigin reports whether lines that share no MessageId may come from one message or its
+// copies. Each must see the placements of those before it, so they run in file order.
 func sharesOrigin(lines []*DeadLetter) bool {
 	ids := map[any]string{} // by the original's MessageId, and by its sequence number
 	for _, l := range lines {
 		id, _ := l.MessageID()
 		originalID, _ := cmp.Or(l.original, l).MessageID()
 		for _, origin := range []any{originalID, l.Sequence} {
-			if other, seen := ids[origin]; seen && other != id {
+			if other, seen := ids[origin]; seen && (other != id || id == "") {
 				return true
 			}
 			if origin != "" && origin != int64(0) {

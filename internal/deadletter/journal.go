@@ -56,8 +56,6 @@ type Entry struct {
 	ReplacedBy string `json:"replacedBy,omitempty"`
 	// ReplacedIn is that message's partition, if its key does not determine it.
 	ReplacedIn string `json:"replacedIn,omitempty"`
-	// Original is the message that an edited line of an import was exported from.
-	Original Identity `json:"original,omitzero"`
 	// Archive identifies the archived message, which is kept until ArchivedUntil.
 	Archive       string    `json:"archive,omitempty"`
 	ArchivedUntil time.Time `json:"archivedUntil,omitzero"`
@@ -120,8 +118,6 @@ type Query struct {
 	Sequence  int64  `json:"sequence,omitempty"`
 	Plan      string `json:"plan,omitempty"`
 	State     State  `json:"state,omitempty"`
-	Action    Action `json:"action,omitempty"`
-	Origin    Origin `json:"origin,omitempty"`
 	// AnyOf lists values by JSON member name. At least one of them must match.
 	AnyOf map[string][]string `json:"-"`
 	// Most limits the result to the newest entries. Zero means no limit.
@@ -144,7 +140,7 @@ type Journal interface {
 	Append(ctx context.Context, e Entry) error
 	// Entries yields the matching entries, newest first, and stops at the first error.
 	Entries(ctx context.Context, q Query) iter.Seq2[Entry, error]
-	// Archive durably stores data under a new ID for at least retention.
+	// Archive durably stores data for at least retention. It has no effect if the ID is taken.
 	Archive(ctx context.Context, id string, data []byte, retention time.Duration) error
 	// Archived returns archived data, or an error that wraps worker.ErrNotFound.
 	Archived(ctx context.Context, id string) ([]byte, error)

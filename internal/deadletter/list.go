@@ -24,7 +24,7 @@ func (r *Reviewer) Find(ctx context.Context, sequence int64) (Item, error) {
 	if err != nil {
 		return Item{}, err
 	}
-	return r.withCorrections(ctx, r.Examine(ctx, l)), nil
+	return r.WithCorrections(ctx, r.Examine(ctx, l)), nil
 }
 
 func (r *Reviewer) peekOne(ctx context.Context, sequence int64) (*DeadLetter, error) {
@@ -113,6 +113,13 @@ func peekRange(ctx context.Context, peek peekFunc, first, last int64) iter.Seq2[
 // bounded memory. It reads the store only for messages that can match, and stops at the first
 // broker error.
 func (r *Reviewer) List(ctx context.Context, f Filter) iter.Seq2[Item, error] {
+	return r.list(ctx, f, r.examineWithRetry)
+}
+
+// An examineFunc computes the verdict of one message.
+type examineFunc func(context.Context, *DeadLetter) Item
+
+func (r *Reviewer) list(ctx context.Context, f Filter, examine examineFunc) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		if f.Sequences != nil && len(f.Sequences) == 0 {
 			return
@@ -130,7 +137,7 @@ func (r *Reviewer) List(ctx context.Context, f Filter) iter.Seq2[Item, error] {
 			}
 		}
 
-		for item, err := range r.examineAll(ctx, selected) {
+		for item, err := range r.examineAll(ctx, selected, examine) {
 			if (err != nil || f.Matches(item)) && !yield(item, err) {
 				return
 			}
@@ -149,7 +156,9 @@ const (
 )
 
 // examineAll yields messages with their verdicts, in order.
-func (r *Reviewer) examineAll(ctx context.Context, messages iter.Seq2[*DeadLetter, error]) iter.Seq2[Item, error] {
+func (r *Reviewer) examineAll(
+	ctx context.Context, messages iter.Seq2[*DeadLetter, error], examine examineFunc,
+) iter.Seq2[Item, error] {
 	type lookup struct {
 		item chan Item
 		size int
@@ -195,7 +204,7 @@ func (r *Reviewer) examineAll(ctx context.Context, messages iter.Seq2[*DeadLette
 				next.size += body.DefaultMaxBytes
 			}
 
-			work.Go(func() { next.item <- r.examineWithRetry(ctx, l) })
+			work.Go(func() { next.item <- examine(ctx, l) })
 			pending = append(pending, next)
 			pendingBytes += next.size
 

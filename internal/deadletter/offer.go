@@ -78,7 +78,7 @@ func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.
 		if o.Warning == "" && o.Refused == "" && !v.Kind.processed() {
 			o.Warning = "This message may never have been applied."
 		}
-		if v.correctionTried {
+		if v.placements.mayHaveCalled(l, s) {
 			o.Warning = strings.TrimPrefix(o.Warning, discardsUnapplied) // it may have had an effect
 			o.warn(discardsCorrection)
 		}
@@ -126,7 +126,10 @@ func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.
 	}
 
 	if l.replaced && (a == Edit || !v.Kind.processed() && v.Kind != Conflict) {
-		o.warn(s.correctedWarning())
+		o.warn(s.Terms.Fill(correctedWarning))
+	}
+	if a == Reprocess || a == Resubmit {
+		s.placementWarnings(&o, v.placements.live, l, v.placements.own)
 	}
 
 	o.Action = a

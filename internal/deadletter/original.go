@@ -33,11 +33,13 @@ func (a *attempt) checkAsEdit(ctx context.Context, offer *Offer) bool {
 		if line.Sequence != 0 && line.documentID() == "" {
 			a.notice = unknownOriginal
 		}
+		a.originalNames = line.positionNames()
 		return true
 	case bytes.Equal(l.Encoded, line.Encoded) || reflect.DeepEqual(l.comparableFields(), line.comparableFields()):
 		return true
 	}
 
+	a.source = l
 	original := a.Examine(ctx, l)
 	if original.Verdict.Retry {
 		return a.setResult(StoreDown, original.Verdict.Detail)
@@ -45,7 +47,7 @@ func (a *attempt) checkAsEdit(ctx context.Context, offer *Offer) bool {
 
 	edit := a.compareEdit(original, a.item, a.Command.Choice)
 	if !edit.unchanged {
-		a.entry.Original = a.settings.identityOf(original)
+		a.originalNames = append(a.settings.names(original), l.positionNames()...)
 	}
 
 	switch {

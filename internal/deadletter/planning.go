@@ -78,8 +78,13 @@ func (r *Reviewer) Plan(ctx context.Context, h PlanHeader, p Planning) (Plan, Pl
 	h.Keys = h.Scope.sentence()
 	h.Choice = p.Choice
 	plan := Plan{PlanHeader: h}
+
+	examine := func(ctx context.Context, l *DeadLetter) Item {
+		return r.WithCorrections(ctx, r.examineWithRetry(ctx, l))
+	}
+
 	var s PlanSummary
-	for item, err := range r.List(ctx, p.Filter) {
+	for item, err := range r.list(ctx, p.Filter, examine) {
 		if err != nil {
 			return plan, s, err
 		}

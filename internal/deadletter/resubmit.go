@@ -134,7 +134,7 @@ func (a *attempt) send(ctx context.Context, plain bool) error {
 	choice := a.Command.Choice
 	choice.Migrated = a.migrated()
 
-	encoded, err := Copy(a.item.DeadLetter, choice, time.Now(), plain)
+	encoded, err := Copy(a.item.DeadLetter, choice, a.started, plain)
 	if err != nil {
 		return err
 	}

@@ -165,9 +165,9 @@ type Verdict struct {
 	forgottenBefore time.Time
 	// claimed is true, for Conflict, if the other content has only claimed the key.
 	claimed bool
-	// correctionTried is true if a correction of the message may have made external calls.
-	correctionTried bool
-	terms           terms.Terms
+	// placements is set by [Reviewer.WithCorrections].
+	placements placements
+	terms      terms.Terms
 }
 
 // Decide computes a message's verdict from a preview by the worker's pipeline. It is a pure

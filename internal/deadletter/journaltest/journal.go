@@ -86,7 +86,7 @@ func matches(q deadletter.Query, e deadletter.Entry) bool {
 
 // Archive implements [deadletter.Journal]. Nothing expires.
 func (m *Memory) Archive(_ context.Context, id string, data []byte, _ time.Duration) error {
-	m.archive.Store(id, bytes.Clone(data))
+	m.archive.LoadOrStore(id, bytes.Clone(data))
 	return nil
 }
 

@@ -100,7 +100,7 @@ func (s *source) find(r *http.Request) (deadletter.Item, error) {
 		case err != nil:
 			return deadletter.Item{}, s.upstream("The archive could not be read", err)
 		}
-		return s.Reviewer.Examine(ctx, l), nil
+		return s.Reviewer.WithCorrections(ctx, s.Reviewer.Examine(ctx, l)), nil
 	}
 
 	n, err := sequenceOf(r)

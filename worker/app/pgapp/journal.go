@@ -16,7 +16,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
-	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -110,13 +109,6 @@ func (j journal) page(ctx context.Context, q deadletter.Query, after *journalRow
 			conditions = append(conditions, equal[0]+" = "+param(searchable(equal[1])))
 		}
 	}
-	// A quote within a JSON string is escaped, so only the member itself contains this text.
-	for _, equal := range [][2]string{{"action", string(q.Action)}, {"origin", string(q.Origin)}} {
-		if equal[1] != "" {
-			member := fmt.Sprintf("%q:%q", equal[0], equal[1])
-			conditions = append(conditions, "strpos(entry::text, "+param(member)+") > 0")
-		}
-	}
 	if q.Sequence != 0 {
 		conditions = append(conditions, "sequence = "+param(q.Sequence))
 	}
@@ -165,7 +157,7 @@ func (j journal) Archived(ctx context.Context, id string) (data []byte, err erro
 	err = j.pool.QueryRow(ctx, j.schema.in(`SELECT data FROM {schema}.archive WHERE id = $1 AND expires_at > now()`),
 		searchable(id)).Scan(&data)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, terms.Reword(worker.ErrNotFound, "nothing is archived as %q", id)
+		return nil, fmt.Errorf("%w: nothing is archived as %q", worker.ErrNotFound, id)
 	}
 	return data, storeError(err)
 }

@@ -39,17 +39,11 @@ func TestJournal_AgreesWithTheMemoryJournal(t *testing.T) {
 			Queue: texts[n%3], Plan: texts[n%5], ReplacedBy: texts[n%4],
 			PlanStep: deadletter.PlanStep{Sequence: int64(n%9 + 1), MessageID: texts[n%7], DocumentID: texts[n%6]},
 		}
-		e.Action = []deadletter.Action{deadletter.Edit, deadletter.Resubmit, deadletter.Discard}[n%3]
-		e.Origin = []deadletter.Origin{"", deadletter.FromFile}[n%2]
-		e.Detail = `"action":"edit","origin":"import"`
 		require.NoError(t, j.Append(t.Context(), e))
 		require.NoError(t, model.Append(t.Context(), e))
 	}
 
-	queries := []deadletter.Query{
-		{}, {Sequence: 4}, {State: deadletter.Done, Queue: "plain"},
-		{Action: deadletter.Edit}, {Origin: deadletter.FromFile},
-	}
+	queries := []deadletter.Query{{}, {Sequence: 4}, {State: deadletter.Done, Queue: "plain"}}
 	for _, text := range texts {
 		queries = append(queries, deadletter.Query{MessageID: text}, deadletter.Query{Plan: text, Queue: text},
 			deadletter.Query{AnyOf: map[string][]string{"messageId": {text}, "documentId": nil, "replacedBy": {text}}},

@@ -135,9 +135,9 @@ func (b *blame) ownRefusal(message int64) bool {
 	return p != nil && b.writes > p.firstWrites
 }
 
-// isolated reports whether a message has failed for rejectionTime, and fewer than limit messages in
-// flight have failed since the last accepted write. That is too few to tell an outage from bad
-// messages on a quiet queue.
+// isolated reports whether a message has failed for rejectionTime, and fewer than limit messages have
+// failed since the last accepted write. That is too few to tell an outage from bad messages on a
+// quiet queue. Messages that are not in flight count too, because a long wait ends in an abandon.
 func (b *blame) isolated(message int64, limit int, now time.Time) bool {
 	if p := b.seen[message]; p == nil || now.Sub(p.first) < rejectionTime {
 		return false
@@ -145,7 +145,7 @@ func (b *blame) isolated(message int64, limit int, now time.Time) bool {
 
 	failing := 1
 	for other, p := range b.seen {
-		if other != message && p.writes == b.writes && b.inFlight(other) {
+		if other != message && p.writes == b.writes && (b.inFlight(other) || now.Sub(p.last) < failureTTL) {
 			failing++
 		}
 	}

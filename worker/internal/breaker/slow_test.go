@@ -77,11 +77,12 @@ func TestBlame_Isolated(t *testing.T) {
 		after             time.Duration
 		want              bool
 	}{
-		"at first":           {failing: 1, inFlight: 1, after: time.Minute},
-		"alone":              {failing: 1, inFlight: 1, after: rejectionTime, want: true},
-		"one of a few":       {failing: 4, inFlight: 4, after: rejectionTime, want: true},
-		"one of many":        {failing: 5, inFlight: 5, after: time.Hour},
-		"the rest have gone": {failing: 5, inFlight: 1, after: time.Hour, want: true},
+		"at first":                {failing: 1, inFlight: 1, after: time.Minute},
+		"alone":                   {failing: 1, inFlight: 1, after: rejectionTime, want: true},
+		"one of a few":            {failing: 4, inFlight: 4, after: rejectionTime, want: true},
+		"one of many":             {failing: 5, inFlight: 5, after: time.Hour},
+		"the rest were abandoned": {failing: 5, inFlight: 1, after: 2 * rejectionTime},
+		"the rest have gone":      {failing: 5, inFlight: 1, after: time.Hour, want: true},
 	} {
 		b := blame{seen: map[int64]*failures{}, inFlight: func(message int64) bool { return message <= tt.inFlight }}
 		for message := range tt.failing {

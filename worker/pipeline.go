@@ -204,13 +204,13 @@ func (p *Pipeline) sharesPartitions() bool {
 
 // Lookup returns a message's key and the record stored under it, even if the body is invalid. During
 // a migration's overlap, that may be its key under the previous settings. The error is a
-// [*reason.Refusal] if the message has no key, [ErrNotFound], or a store error.
+// [*reason.Refusal] if the message has no key or no partition, [ErrNotFound], or a store error.
 func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) (identity.Key, Record, error) {
 	unverified := p.manifest.verify(ctx)
 	key, partition, refusal := p.manifest.admitter().Key(m)
 	switch {
 	case refusal != nil:
-		return identity.Key{}, Record{}, refusal
+		return key, Record{}, refusal
 	case unverified != nil:
 		return key, Record{}, unverified
 	}

@@ -134,6 +134,8 @@ func (a *attempt) allowed(ctx context.Context) bool {
 		return a.setResult(Refused, offer.Refused)
 	case a.step.Action == Resolve && !a.identifiesStep(ctx):
 		return false
+	case offer.Again && !a.Command.Choice.Again && !l.replaced: // a replaced message always shows that warning
+		return a.setResult(Refused, offer.Warning+" Add --accept-warning --apply-again to continue.")
 	case offer.Warning != "" && !a.Command.Choice.Acknowledged && v.Kind != OtherProgram: // --i-know covers that
 		return a.setResult(Refused, offer.Warning+" Add --accept-warning to continue.")
 	}

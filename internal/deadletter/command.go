@@ -42,6 +42,8 @@ type Choice struct {
 	NewTTL TTL `json:"newTtl,omitempty"`
 	// Acknowledged is true if the operator accepted the offer's warning.
 	Acknowledged bool `json:"acknowledged,omitempty"`
+	// Again is true if the operator accepted the warning of an offer with [Offer.Again].
+	Again bool `json:"-"`
 	// UnknownProgram treats messages of unknown ownership as this program's.
 	UnknownProgram bool `json:"unknownProgram,omitempty"`
 	// Program names another program whose messages may be discarded.

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/deadletter/placement"
+	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
 // The warnings for a message that an earlier action has put under another key or partition.
 const (
-	correctedWarning = "This message was already corrected or imported, so this can create a second set of " +
-		"[[documents]] and repeat its external calls."
+	correctedWarning = "This message was already corrected or imported. Unless that had no effect, this " +
+		"creates a second set of [[documents]] and repeats its external calls."
 	resubmittedWarning = "This message was resubmitted under another key or partition than this action uses, so both " +
 		"can be applied. If the copy was dead-lettered again, correct that dead letter instead."
 	attemptedWarning = "Another action has applied this message under a different key or partition, or may still " +
@@ -25,17 +26,39 @@ const (
 const discardsCorrection = "If a correction of this message did not commit, its external calls may have been made. " +
 	"Check the journal, and finish the correction before discarding the original."
 
-// names returns what the copies of a message share. A message with other content has other names,
-// so it can still use the key.
+// names returns what the copies of a message share. A readable message with other content has other
+// names, so it can still use the key.
 func (s Settings) names(i Item) []placement.Digest {
-	// The content also identifies a message that has no key, or whose key changes with the settings.
-	content := placement.DigestOf(append([]string{"content"}, i.DeadLetter.contentFields()...)...)
-	if i.Verdict.ArrivedHash == "" || i.DocumentID == "" {
-		return []placement.Digest{content}
+	l := i.DeadLetter
+
+	// This name outlasts a change of the settings, which can change the key or make it readable.
+	content := placement.DigestOf(append([]string{"content"}, l.contentFields()...)...)
+	if i.DocumentID != "" && i.Verdict.Kind != Unreadable {
+		key := placement.DigestOf("key", i.DocumentID, s.explicitPartition(i.partition), i.Verdict.ArrivedHash)
+		return []placement.Digest{key, content}
 	}
 
-	key := placement.DigestOf("key", i.DocumentID, s.explicitPartition(i.partition), i.Verdict.ArrivedHash)
-	return []placement.Digest{key, content}
+	// Without a hash, it is not known which differences count. A needless warning is the lesser harm.
+	if i.unreadableKey != "" {
+		key := placement.DigestOf("unreadable key", i.unreadableKey, s.explicitPartition(l.partition()))
+		return []placement.Digest{key, content}
+	}
+
+	names := []placement.Digest{placement.DigestOf("unreadable body", string(l.canonicalBody())), content}
+	if id, _ := l.MessageID(); id != "" {
+		names = append(names, placement.DigestOf("unreadable ID", id))
+	}
+
+	return names
+}
+
+// canonicalBody returns the decoded body, in its canonical form if it is JSON.
+func (l *DeadLetter) canonicalBody() []byte {
+	body := l.decodedBody()
+	if canonical, err := fingerprint.Canonical(body, wholeJSON()); err == nil {
+		return canonical
+	}
+	return body
 }
 
 // contentFields returns the body, and the other fields that a key or a partition can come from.
@@ -79,8 +102,12 @@ func (l *DeadLetter) isCopyOf(p placement.Placement) bool {
 // placementWarnings adds a warning for each placement that puts the message at another place.
 func (s Settings) placementWarnings(o *Offer, live []placement.Placement, l *DeadLetter, to placement.Place) {
 	for _, p := range live {
+		if !p.Place.Differs(to) || l.isCopyOf(p) {
+			continue
+		}
+
+		o.Again = true
 		switch {
-		case !p.Place.Differs(to) || l.isCopyOf(p):
 		case len(p.Links) > 0:
 			o.warn(s.Terms.Fill(correctedWarning))
 		case p.Copy != "":
@@ -140,7 +167,7 @@ func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Ite
 	}
 	if len(a.originalNames) > 0 {
 		names = append(names, a.originalNames...)
-		a.placement.Links = names
+		a.placement.Links = a.originalNames
 	}
 
 	if a.step.Action == Resubmit {
@@ -154,8 +181,8 @@ func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Ite
 	}
 
 	live := a.history.Live()
-	if a.Command.Origin == FromFile && len(a.originalNames) > 0 {
-		live = a.splits.withoutParts(live, a.placement.Action, target)
+	if len(a.originalNames) > 0 {
+		live = a.withoutParts(live, target)
 	}
 	if !applied {
 		a.settings.placementWarnings(offer, live, a.source, a.placement.Place)

@@ -1,6 +1,7 @@
 package deadletter_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -325,7 +326,7 @@ func TestCorrection_AdmitsOneOfTwoOperators(t *testing.T) {
 					gate.Add(len(lines))
 					results, errs := make([]deadletter.Result, len(lines)), make([]error, len(lines))
 					for i, c := range []deadletter.Command{newKey(deadletter.Reprocess), newKey(as)} {
-						c.Choice.Acknowledged = true // neither operator can have seen the other's action
+						c.Choice.Acknowledged, c.Choice.Again = true, true // neither operator can have seen the other's action
 						r := deadletter.NewReviewer(w.broker(), w.pipeline, gatedJournal{w.journal, &gate}, w.settings)
 						work.Go(func() {
 							var out deadletter.Outcome
@@ -353,6 +354,8 @@ func TestCorrection_CoversAResubmittedCorrectionOfAMovedOriginal(t *testing.T) {
 
 		requireRefused(t, w.rekey(n, "moved"), "already corrected")
 		move := acknowledged(deadletter.Reprocess)
+		requireRefused(t, imported(t, w.review, move, w.line(n, "moved", "7")), "--apply-again")
+		move.Choice.Again = true
 		require.Equal(t, deadletter.Applied, imported(t, w.review, move, w.line(n, "moved", "7")).Result)
 
 		requireRefused(t, w.act(command(deadletter.Reprocess), n+1)[0], "already corrected")
@@ -438,6 +441,71 @@ func TestImport_TellsASplitFromAMoveWithinTheContent(t *testing.T) {
 			s, err := w.review.Import(t.Context(), deadletter.Application{Command: newKey(deadletter.Reprocess)}, file)
 			require.NoError(t, err)
 			require.Equal(t, want, s.Counts[deadletter.Applied], second)
+		})
+	}
+}
+
+func TestCorrection_NeedsMoreThanTheWarningOfAMove(t *testing.T) {
+	withShows(t, func(t *testing.T, w byShow) {
+		n, duplicate := w.soldOut("A"), w.soldOut("A")
+		require.Equal(t, deadletter.Applied, w.act(editTo(booking("B"), w.find(n)), n)[0].Result)
+
+		move := editTo(booking("C"), w.find(duplicate))
+		requireRefused(t, w.act(move, duplicate)[0], "--apply-again")
+
+		all := deadletter.Planning{Action: deadletter.Reprocess, Choice: deadletter.Choice{Acknowledged: true}}
+		plan, _, err := w.review.Plan(t.Context(), deadletter.PlanHeader{ID: "p"}, all)
+		require.NoError(t, err)
+		require.Empty(t, plan.Steps)
+
+		move.Choice.Again = true
+		require.Equal(t, deadletter.Applied, w.act(move, duplicate)[0].Result)
+	})
+}
+
+func TestCorrection_CoversDuplicatesOfAnUnreadableMessage(t *testing.T) {
+	type sent struct{ id, body string }
+	for name, tt := range map[string]struct {
+		copies [2]sent
+		want   deadletter.Result
+	}{
+		"no partition":      {[2]sent{{"b", `{"x":1,"at":1}`}, {"b", `{"at":2,"x":1}`}}, deadletter.Refused},
+		"not JSON":          {[2]sent{{"b", `{"at":1`}, {"b", `{"at":2`}}, deadletter.Refused},
+		"no key":            {[2]sent{{"", `{"x":1,"y":2}`}, {"", `{"y":2, "x":1}`}}, deadletter.Refused},
+		"another key":       {[2]sent{{"b", `{"x":1}`}, {"c", `{"x":1}`}}, deadletter.Applied},
+		"other and keyless": {[2]sent{{"", `{"x":1}`}, {"", `{"x":2}`}}, deadletter.Applied},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withShows(t, func(t *testing.T, w byShow) {
+				var results []deadletter.Result
+				for i, c := range tt.copies {
+					m := message(c.id, c.body)
+					m.ApplicationProperties = map[string]any{"traceparent": strconv.Itoa(i)}
+					n := w.deadLetter(reason.MissingPartition, m)
+
+					edit := acknowledged(deadletter.Edit)
+					fix := deadletter.Correction{MessageID: cmp.Or(c.id, "b"), Body: []byte(booking(strconv.Itoa(i)))}
+					edit.Edited = map[int64]*deadletter.DeadLetter{n: fix.Apply(w.find(n))}
+					results = append(results, w.act(edit, n)[0].Result)
+				}
+				require.Equal(t, []deadletter.Result{deadletter.Applied, tt.want}, results)
+			})
+		})
+	}
+}
+
+func TestImport_ResumesASplit(t *testing.T) {
+	for _, first := range []string{"a", "b"} {
+		withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+			n := w.exhausted()
+			parts := map[string]*deadletter.DeadLetter{"a": w.line(n, "a", "7"), "b": w.line(n, "b", "3")}
+			require.Equal(t, deadletter.Applied, imported(t, w.review, newKey(deadletter.Reprocess), parts[first]).Result)
+
+			s, err := w.review.Import(t.Context(), deadletter.Application{Command: newKey(deadletter.Reprocess)},
+				[]*deadletter.DeadLetter{parts["a"], parts["b"]})
+			require.NoError(t, err)
+			require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 1, deadletter.Duplicate: 1}, s.Counts)
+			require.Equal(t, 4, w.calls)
 		})
 	}
 }

@@ -33,7 +33,7 @@ func (r *Reviewer) DryRun(ctx context.Context, a Application, yield func(Outcome
 
 // DryRunImport reports what [Reviewer.Import] would do with each message.
 func (r *Reviewer) DryRunImport(ctx context.Context, c Command, messages []*DeadLetter, yield func(Outcome)) error {
-	run := r.newImport(Application{Command: c})
+	run := r.newImport(ctx, Application{Command: c}, messages)
 	run.keepPlacements()
 
 	all := func(yield func(*DeadLetter, error) bool) {

@@ -196,7 +196,7 @@ func editChanges(original, edited *DeadLetter) []Change {
 	}
 
 	before, after := original.decodedBody(), edited.decodedBody()
-	parameters, _ := fingerprint.NewParameters(fingerprint.FormJSON, nil, nil) // only pointers can be invalid
+	parameters := wholeJSON()
 	canonical := func(text []byte) bool {
 		_, err := fingerprint.Canonical(text, parameters)
 		return err == nil
@@ -208,4 +208,10 @@ func editChanges(original, edited *DeadLetter) []Change {
 	compare("", string(before), string(after))
 
 	return changes
+}
+
+// wholeJSON returns the parameters that compare every member of a JSON body.
+func wholeJSON() fingerprint.Parameters {
+	parameters, _ := fingerprint.NewParameters(fingerprint.FormJSON, nil, nil) // only pointers can be invalid
+	return parameters
 }

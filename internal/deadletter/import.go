@@ -23,7 +23,7 @@ const importBatchSize = 100
 // entries as for dead letters. It removes nothing. The store or the journal recognises a repeated
 // import.
 func (r *Reviewer) Import(ctx context.Context, a Application, messages []*DeadLetter) (Summary, error) {
-	run := r.newImport(a)
+	run := r.newImport(ctx, a, messages)
 	run.summary.Steps = len(messages)
 	numbers := make([]int64, len(messages))
 	for i, l := range messages {
@@ -71,7 +71,7 @@ func sharesOrigin(lines []*DeadLetter) bool {
 	return false
 }
 
-func (r *Reviewer) newImport(a Application) *run {
+func (r *Reviewer) newImport(ctx context.Context, a Application, messages []*DeadLetter) *run {
 	a.Steps = nil
 	a.Command.Plan = ""
 	a.Command.Origin = cmp.Or(a.Command.Origin, FromFile)
@@ -82,6 +82,7 @@ func (r *Reviewer) newImport(a Application) *run {
 	run.imported = true
 	if a.Command.Origin == FromFile {
 		run.deadline = time.Time{} // like a plan, a file waits out a store outage
+		run.splits = r.splitsOf(ctx, messages)
 	}
 
 	return run

@@ -19,6 +19,9 @@ type Offer struct {
 	Refused string
 	// Warning is a risk that the operator must acknowledge, if there is one.
 	Warning string
+	// Again is true if the warning includes that another action has put the message elsewhere. That
+	// can arise after the operator has read the offer, so it needs [Choice.Again].
+	Again bool
 }
 
 // Offers returns the actions for a message, with the recommended one first. Resolve and Edit are

@@ -147,6 +147,7 @@ const (
 	leftToDecide    = "an operator must decide"
 	leftRefused     = "the action is not allowed for it"
 	leftWarned      = "the action carries a warning that was not acknowledged"
+	leftPlaced      = "it was corrected or resubmitted under another key or partition"
 	leftPlanFull    = "the plan has reached its maximum size"
 	leftNoSequence  = "it has no sequence number"
 	leftBlocked     = "one of its documents already exists, so it would fail again"
@@ -196,6 +197,8 @@ func (r *Reviewer) planned(p Planning, item Item, steps int) (Action, string) {
 		return action, leftDoubt
 	case offer.Refused != "":
 		return action, leftRefused
+	case offer.Again:
+		return action, leftPlaced
 	case offer.Warning != "" && !p.Choice.Acknowledged:
 		return action, leftWarned
 	case p.Most > 0 && steps >= p.Most:

@@ -56,6 +56,8 @@ type Item struct {
 	parameters fingerprint.Parameters
 	// partition is the message's partition key value, if it was admitted.
 	partition string
+	// unreadableKey is the document ID of an unreadable message's key, even if it has no partition.
+	unreadableKey string
 	// keyTaken is true if a record is stored under the key.
 	keyTaken bool
 	// rawBody is [Settings.RawBodies].
@@ -168,6 +170,9 @@ func (i *Item) setRecord(stored *worker.Record, s Settings) {
 // applied.
 func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 	key, record, err := r.pipeline.Lookup(ctx, item.DeadLetter.Received())
+	if key.Value != "" {
+		item.unreadableKey = key.DocumentID()
+	}
 	if _, none := errors.AsType[*reason.Refusal](err); none {
 		item.Absence = "The message has no key."
 		return

@@ -122,6 +122,7 @@ var rules = [...]rule{
 		judged:     worker.ClaimExpired,
 		meaning:    "An attempt was interrupted, and its external call may or may not have succeeded. {detail}",
 		repeatRisk: repeatsCall,
+		discard:    Offer{Warning: discardsCalls},
 	},
 	{
 		kind:      ClaimExpired,
@@ -136,6 +137,7 @@ var rules = [...]rule{
 		first:      Resolve,
 		meaning:    "The handler rejected this message. " + callInDoubt,
 		repeatRisk: repeatsCall,
+		discard:    Offer{Warning: discardsCalls},
 	},
 	{
 		kind:      ClaimExpired,
@@ -156,6 +158,7 @@ var rules = [...]rule{
 		first:      Resolve,
 		meaning:    "One of the documents that this message creates already existed. " + callInDoubt,
 		repeatRisk: repeatsCall,
+		discard:    Offer{Warning: discardsCalls},
 	},
 	{
 		kind:      ClaimExpired,

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync"
@@ -8,31 +9,54 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter/placement"
 )
 
-// splits holds the edited lines of an import, because an operator can split one dead letter into
-// several messages. Each part then has a key of its own, and all of them are wanted.
-type splits struct {
-	// lines holds each line's [Item] by the ID of its action.
-	lines sync.Map
+// splits holds the lines of an import by sequence number, because an operator can split one dead
+// letter into several messages. Each part then has a key of its own, and all of them are wanted.
+// The lines are examined only when one of them meets another's placement.
+type splits map[int64]func() []Item
+
+func (r *Reviewer) splitsOf(ctx context.Context, file []*DeadLetter) splits {
+	lines := map[int64][]*DeadLetter{}
+	for _, l := range file {
+		lines[l.Sequence] = append(lines[l.Sequence], l)
+	}
+
+	s := splits{}
+	for sequence, parts := range lines {
+		if sequence == 0 || len(parts) == 1 {
+			continue
+		}
+
+		s[sequence] = sync.OnceValue(func() (items []Item) {
+			for _, l := range parts {
+				items = append(items, r.examineWithRetry(ctx, l))
+			}
+			return items
+		})
+	}
+
+	return s
 }
 
-// withoutParts removes the placements of the lines that were split from the same dead letter as
-// line, and remembers line for those that follow.
-func (s *splits) withoutParts(live []placement.Placement, action string, line Item) []placement.Placement {
-	s.lines.Store(action, Item{DeadLetter: line.DeadLetter, Verdict: Verdict{ArrivedHash: line.Verdict.ArrivedHash}})
+// withoutParts removes the placements of the other parts of line, from this run or an earlier one.
+func (r *run) withoutParts(live []placement.Placement, line Item) []placement.Placement {
+	others := r.splits[line.DeadLetter.Sequence]
+	if others == nil {
+		return live
+	}
 
 	return slices.DeleteFunc(live, func(p placement.Placement) bool {
-		found, _ := s.lines.Load(p.Action)
-		earlier, ok := found.(Item)
-		return ok && areParts(earlier, line)
+		return len(p.Links) > 0 && slices.ContainsFunc(others(), func(other Item) bool {
+			// A conflict shows that the correction at this place was not that line.
+			return r.settings.placeOf(other) == p.Place && other.Verdict.Kind != Conflict && areParts(other, line)
+		})
 	})
 }
 
-// areParts reports whether two lines come from one dead letter, and differ in more than their keys
-// and partitions. Those can be part of the content, so different hashes are not enough.
-func areParts(earlier, line Item) bool {
-	a, b := earlier.DeadLetter, line.DeadLetter
-	if a.Sequence != b.Sequence || !a.EnqueuedAt.Equal(b.EnqueuedAt) ||
-		earlier.Verdict.ArrivedHash == line.Verdict.ArrivedHash {
+// areParts reports whether two lines of one dead letter differ in more than their keys and
+// partitions. Those can be part of the content, so different hashes are not enough.
+func areParts(other, line Item) bool {
+	a, b := other.DeadLetter, line.DeadLetter
+	if !a.EnqueuedAt.Equal(b.EnqueuedAt) || other.Verdict.ArrivedHash == line.Verdict.ArrivedHash {
 		return false
 	}
 

@@ -42,6 +42,11 @@ func bindChoice(flags *pflag.FlagSet, c *deadletter.Choice) {
 		"treat messages of unknown ownership as this program's")
 }
 
+func bindAgain(flags *pflag.FlagSet, c *deadletter.Choice) {
+	flags.BoolVar(&c.Again, "apply-again", false,
+		"with --accept-warning, apply a message that was already put under another key or partition")
+}
+
 func bindTTL(flags *pflag.FlagSet, c *deadletter.Choice) {
 	flags.Var(flagvalue.New("duration", &c.NewTTL, deadletter.ParseTTL), "ttl",
 		"time to live of resubmitted copies, such as 24h or P1D; required for expired messages")
@@ -127,6 +132,9 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 
 	t.bindAction(c.Flags())
 	t.bindLocks(c.Flags())
+	if a == deadletter.Reprocess || a == deadletter.Resubmit {
+		bindAgain(c.Flags(), &t.Command.Choice)
+	}
 
 	switch a {
 	case deadletter.Resubmit:

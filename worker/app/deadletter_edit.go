@@ -61,6 +61,7 @@ new key creates a second set of [[documents]], and needs --accept-warning.`,
 
 	flags := c.Flags()
 	t.bindAction(flags)
+	bindAgain(flags, &t.Command.Choice)
 	t.bindLocks(flags)
 	flags.StringVar(&bodyFile, "body-file", "", "file with the corrected body, or - for standard input")
 	flags.StringVar(&correction.MessageID, "message-id", "", "new MessageId")

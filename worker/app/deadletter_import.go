@@ -38,8 +38,8 @@ resubmit, the messages are sent to the queue and no dead letter is removed.`,
 
 			if t.Command.Choice.NewKey {
 				fmt.Fprintln(sys.Stderr,
-					sys.fill("warning: a new key creates a second set of [[documents]], such as a second order, "+
-						"and makes the handler's external calls again. Those stored under the old key stay unchanged."))
+					sys.fill("warning: if the old key is in use, a new key creates a second set of [[documents]], such as a "+
+						"second order, and makes the handler's external calls again. The first set stays unchanged."))
 			}
 
 			t.resolveOriginals = execute && !keepOriginals && t.Command.Action == deadletter.Reprocess
@@ -50,6 +50,7 @@ resubmit, the messages are sent to the queue and no dead letter is removed.`,
 
 	bindAuditFlags(c.Flags(), &t.Command)
 	bindChoice(c.Flags(), &t.Command.Choice)
+	bindAgain(c.Flags(), &t.Command.Choice)
 	bindTTL(c.Flags(), &t.Command.Choice)
 	t.bindRate(c.Flags())
 	c.Flags().BoolVar(&keepOriginals, "keep-originals", false, "keep the dead letters that edited messages replace")

@@ -48,6 +48,8 @@ type offerJSON struct {
 	Sentence string            `json:"sentence"`
 	Refused  string            `json:"refused,omitempty"`
 	Warning  string            `json:"warning,omitempty"`
+	// Again is true if the action needs --apply-again.
+	Again bool `json:"again,omitempty"`
 }
 
 // describe does not escape text, because the JSON output does.

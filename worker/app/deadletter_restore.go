@@ -45,6 +45,7 @@ queue if it fails again. To correct a message first, use export --archived and i
 	}
 
 	t.bindAction(c.Flags())
+	bindAgain(c.Flags(), &t.Command.Choice)
 	bindTTL(c.Flags(), &t.Command.Choice)
 	c.Flags().Var(flagvalue.Enum(&t.Command.Action, deadletter.Reprocess, deadletter.Resubmit), "as", "how to restore")
 

@@ -100,7 +100,7 @@ func (r *review) describeFull(item deadletter.Item, others []int64) messageJSON 
 
 	for _, o := range deadletter.Offers(item.DeadLetter, item.Verdict, r.Settings(), deadletter.Choice{}, time.Now()) {
 		o = o.WithEarlierVersions(item, others)
-		out.Offers = append(out.Offers, offerJSON{o.Action, o.Sentence, o.Refused, o.Warning})
+		out.Offers = append(out.Offers, offerJSON{o.Action, o.Sentence, o.Refused, o.Warning, o.Again})
 	}
 
 	return out
@@ -241,6 +241,9 @@ func (r *review) showOffers(out io.Writer, m messageJSON, hasStored bool) {
 		if o.Warning != "" {
 			fmt.Fprintf(out, "      Warning: %s\n", deadletter.Visible(o.Warning))
 			flags += " --accept-warning"
+		}
+		if o.Again {
+			flags += " --apply-again"
 		}
 		if o.Action == deadletter.Edit {
 			flags = " --body-file FILE" + flags

@@ -105,6 +105,7 @@ func (s *source) restore(ctx context.Context, r *http.Request, c deadletter.Comm
 func choiceOf(r *http.Request) deadletter.Choice {
 	return deadletter.Choice{
 		Acknowledged:   r.PostForm.Get("acknowledged") == "yes",
+		Again:          r.PostForm.Get("again") == "yes",
 		UnknownProgram: r.PostForm.Get("unknown") == "yes",
 	}
 }

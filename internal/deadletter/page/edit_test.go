@@ -110,3 +110,31 @@ func TestArchive_ShowsLaterCorrection(t *testing.T) {
 	require.Contains(t, body, `<span class="verdict replaced">`)
 	require.Contains(t, body, "second set of documents")
 }
+
+func TestMessage_AcceptsOnlyTheCorrectionThatItShowed(t *testing.T) {
+	w := start(t, nil)
+	w.deadLetter("Timeout", message("k", `{"v":1}`, nil), message("k", `{"v":1}`, nil))
+	v := w.visit()
+
+	_, body := v.get("/messages/2")
+	require.NotContains(t, body, `name="again"`)
+
+	form := url.Values{"token": {v.token("/")}, "why": {"x"}, "acknowledged": {"yes"}}
+	form.Set("body", `{"v":1}`)
+	form.Set("message-id", "moved")
+	_, body = v.do(http.MethodPost, "/messages/1/edit", form, nil)
+	form.Set("apply", regexp.MustCompile(`name="apply" value="(\w+)"`).FindStringSubmatch(body)[1])
+	v.do(http.MethodPost, "/messages/1/edit", form, nil)
+	require.Equal(t, 1, w.mem.Creations("moved"))
+
+	_, body = v.do(http.MethodPost, "/messages/2/reprocess", form, nil)
+	require.Contains(t, body, "already corrected")
+	require.Zero(t, w.mem.Creations("k"))
+
+	_, body = v.get("/messages/2")
+	require.Contains(t, body, `name="again"`)
+
+	form.Set("again", "yes")
+	v.do(http.MethodPost, "/messages/2/reprocess", form, nil)
+	require.Equal(t, 1, w.mem.Creations("k"))
+}

@@ -62,8 +62,8 @@ type Placement struct {
 	// Action is the action's ID in the journal.
 	Action string `json:"action"`
 	Place  Place  `json:"place"`
-	// Links holds the names of a corrected message and of its correction. It is empty if the action
-	// does not change the message.
+	// Links holds the names of the message that the action corrects, if it does. Every later action on
+	// the correction appends to those logs too, so they hold all that derives from the message.
 	Links []Digest `json:"links,omitempty"`
 	// Copy identifies the copy that the action sends to the queue, if any.
 	Copy Digest `json:"copy,omitempty"`
@@ -76,12 +76,11 @@ type record struct {
 	Withdrawn []string `json:"withdrawn,omitempty"`
 }
 
-// A History holds the logs of a message and of every message that corrections link it to. It is not
-// safe for concurrent use.
+// A History holds the logs of a message and of those that it is a correction of. It is not safe
+// for concurrent use.
 type History struct {
 	store Store
-	// name is the log that every action on the message appends to.
-	name Digest
+	names []Digest
 	// lengths holds the number of records read from each log.
 	lengths    map[Digest]int
 	links      []Digest
@@ -91,10 +90,10 @@ type History struct {
 	written []Digest
 }
 
-// Read returns the history of the message with the given names. The first name must be the one that
-// its copies are most likely to share.
+// Read returns the history of the message with the given names. The first must be the one that its
+// copies are most likely to share: an action that corrects nothing appends to no other.
 func Read(ctx context.Context, s Store, names []Digest) (*History, error) {
-	h := &History{store: s, name: names[0], lengths: map[Digest]int{}, withdrawn: map[string]bool{}}
+	h := &History{store: s, names: names, lengths: map[Digest]int{}, withdrawn: map[string]bool{}}
 	return h, h.read(ctx, names)
 }
 
@@ -177,6 +176,11 @@ func (h *History) Add(ctx context.Context, p Placement, withdrawn []string) erro
 		})
 	}
 
+	own := h.names[:1]
+	if len(p.Links) > 0 {
+		own = union(h.names, p.Links)
+	}
+
 	data := encode(record{Placement: p, Withdrawn: withdrawn})
 	for {
 		// Another action's record can link further logs.
@@ -188,14 +192,14 @@ func (h *History) Add(ctx context.Context, p Placement, withdrawn []string) erro
 		}
 
 		// All actions take the logs in one order, so the first to meet another is the only one to lose.
-		names := union(h.links, append([]Digest{h.name}, p.Links...))
+		names := union(h.links, own)
 		at := slices.IndexFunc(names, func(name Digest) bool { return !slices.Contains(h.written, name) })
 		if at < 0 {
 			return nil
 		}
 
-		own, err := h.append(ctx, names[at], data)
-		if own || err != nil { // a write that failed may still land
+		taken, err := h.append(ctx, names[at], data)
+		if taken || err != nil { // a write that failed may still land
 			h.written = append(h.written, names[at])
 		}
 		if err != nil {
@@ -208,11 +212,11 @@ func (h *History) Add(ctx context.Context, p Placement, withdrawn []string) erro
 func (h *History) Withdraw(ctx context.Context, action string) error {
 	data := encode(record{Withdrawn: []string{action}})
 	for len(h.written) > 0 {
-		own, err := h.append(ctx, h.written[0], data)
+		taken, err := h.append(ctx, h.written[0], data)
 		if err != nil {
 			return err
 		}
-		if own {
+		if taken {
 			h.written = h.written[1:]
 		}
 	}
@@ -230,7 +234,7 @@ const maxReads = 12
 
 // append tries the next position of a log. It reports whether that holds data and not the record of
 // another action.
-func (h *History) append(ctx context.Context, name Digest, data []byte) (own bool, err error) {
+func (h *History) append(ctx context.Context, name Digest, data []byte) (taken bool, err error) {
 	id := h.nextID(name)
 	if err := h.store.Create(ctx, id, data); err != nil {
 		return false, err

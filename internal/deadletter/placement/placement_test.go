@@ -86,12 +86,12 @@ func TestAdd_AdmitsOneOfConcurrentPlaces(t *testing.T) {
 	for seed := range uint64(200) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newStore(seed, time.Duration(seed%4)*time.Second)
-			actions := []placement.Placement{at("m"), at("a", "m", "a"), at("b", "m", "b"), at("z", "m", "z")}
+			actions := []placement.Placement{at("m"), at("a", "m"), at("b", "m"), at("z", "m")}
 
 			errs := make([]error, len(actions))
 			histories := make([]*placement.History, len(actions))
 			for i, p := range actions {
-				histories[i] = read(t, s, append([]placement.Digest{"m"}, p.Links...)...)
+				histories[i] = read(t, s, p.Place.Key, "m")
 			}
 
 			var work sync.WaitGroup
@@ -161,7 +161,7 @@ func TestRead_FollowsCorrectionsBothWays(t *testing.T) {
 		s := newStore(1, 0)
 		names := []placement.Digest{"original", "first", "second", "third"}
 		for i, name := range names[1:] {
-			require.NoError(t, read(t, s, name, names[i]).Add(t.Context(), at(name, names[i], name), nil))
+			require.NoError(t, read(t, s, name, names[i]).Add(t.Context(), at(name, names[i]), nil))
 		}
 
 		for _, name := range names {

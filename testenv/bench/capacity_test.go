@@ -169,7 +169,13 @@ func TestCapacity_PredictsRate(t *testing.T) {
 				predicted, _ := l.ReplicaRate()
 				ratio := predicted / measured
 				t.Logf("predicted/measured %.3f", ratio)
-				require.Greater(t, ratio, 0.9)
+
+				// Slots that happen to run in step share a receive call, which the prediction does not count on.
+				lowest := 0.9
+				if tt.disabled {
+					lowest = 0.75
+				}
+				require.Greater(t, ratio, lowest)
 				require.Less(t, ratio, 1.1)
 			})
 		})

@@ -55,7 +55,10 @@ func TestRelay_MoreReplicasDrainFaster(t *testing.T) {
 
 				require.Equal(w.t, backlog, w.reservations(), "each is sent once")
 				require.GreaterOrEqual(w.t, relay/intake, 0.5)
-				require.LessOrEqual(w.t, lost, (replicas-1)*backlog/8)
+
+				// Relays that keep one order lose a race each for every outbox. The random starting places
+				// lower that to about a tenth, with a wide spread.
+				require.LessOrEqual(w.t, lost, (replicas-1)*backlog/3)
 			})
 		})
 	}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -204,7 +205,8 @@ func (p *Pipeline) sharesPartitions() bool {
 
 // Lookup returns a message's key and the record stored under it, even if the body is invalid. During
 // a migration's overlap, that may be its key under the previous settings. The error is a
-// [*reason.Refusal] if the message has no key or no partition, [ErrNotFound], or a store error.
+// [*reason.Refusal] if the message has no key or no partition, [ErrNotFound], or a store error. The
+// record's Partition is set for every store.
 func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) (identity.Key, Record, error) {
 	unverified := p.manifest.verify(ctx)
 	key, partition, refusal := p.manifest.admitter().Key(m)
@@ -223,6 +225,10 @@ func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) 
 	record, earlier, err := t.findRecord(ctx)
 	if earlier != nil {
 		key = earlier.key
+		partition = earlier.partition
+	}
+	if err == nil {
+		record.Partition = cmp.Or(record.Partition, partition, key.DocumentID())
 	}
 	return key, record, err
 }

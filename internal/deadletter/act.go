@@ -25,7 +25,7 @@ type attempt struct {
 	started time.Time
 
 	// source is the message that the action starts from. For a line it is the original, if known.
-	source *DeadLetter
+	source Item
 	// originalNames holds the names of the message that the action corrects, if it does.
 	originalNames []placement.Digest
 	// history is nil if the action applies nothing.
@@ -38,7 +38,7 @@ type attempt struct {
 func (r *run) attempt(step PlanStep, item Item) *attempt {
 	id, _ := item.DeadLetter.MessageID()
 	out := Outcome{Sequence: item.DeadLetter.Sequence, MessageID: id, Action: step.Action, Verdict: item.Verdict.Kind}
-	a := &attempt{run: r, step: step, item: item, out: out, started: time.Now(), source: item.DeadLetter}
+	a := &attempt{run: r, step: step, item: item, out: out, started: time.Now(), source: item}
 	a.entry = a.newEntry()
 	return a
 }
@@ -115,6 +115,7 @@ func (a *attempt) allowed(ctx context.Context) bool {
 	if a.step.Action == Edit {
 		preview := a.PreviewEdit(ctx, a.item, a.Command.Edited[l.Sequence], a.Command.Choice)
 		offer, target = preview.Offer, preview.Edited
+		a.notice = preview.notice
 		a.entry.ReplacedBy = preview.Edited.DocumentID
 		a.entry.ReplacedIn = a.settings.explicitPartition(preview.Edited.partition)
 	}

@@ -40,16 +40,39 @@ func (s Settings) names(i Item) []placement.Digest {
 
 	// Without a hash, it is not known which differences count. A needless warning is the lesser harm.
 	if i.unreadableKey != "" {
-		key := placement.DigestOf("unreadable key", i.unreadableKey, s.explicitPartition(l.partition()))
-		return []placement.Digest{key, content}
+		return []placement.Digest{unreadableKeyName(i.unreadableKey), content}
 	}
 
 	names := []placement.Digest{placement.DigestOf("unreadable body", string(l.canonicalBody())), content}
 	if id, _ := l.MessageID(); id != "" {
-		names = append(names, placement.DigestOf("unreadable ID", id))
+		names = append(names, unreadableIDName(id))
 	}
 
 	return names
+}
+
+func unreadableKeyName(documentID string) placement.Digest {
+	return placement.DigestOf("unreadable key", documentID)
+}
+
+func unreadableIDName(messageID string) placement.Digest {
+	return placement.DigestOf("unreadable ID", messageID)
+}
+
+// readHistory reads the history of the given names. It includes the corrections of unreadable
+// messages that item may be the sender's second try of.
+func readHistory(
+	ctx context.Context, s placement.Store, names []placement.Digest, item Item,
+) (*placement.History, error) {
+	var earlier []placement.Digest
+	if item.DocumentID != "" {
+		earlier = append(earlier, unreadableKeyName(item.DocumentID))
+	}
+	if id, _ := item.DeadLetter.MessageID(); id != "" && id != item.DocumentID {
+		earlier = append(earlier, unreadableIDName(id))
+	}
+
+	return placement.Read(ctx, s, names, earlier)
 }
 
 // canonicalBody returns the decoded body, in its canonical form if it is JSON.
@@ -140,7 +163,7 @@ func (r *Reviewer) WithCorrections(ctx context.Context, item Item) Item {
 		return item
 	}
 
-	h, err := placement.Read(ctx, placementStore{r}, r.settings.names(item))
+	h, err := readHistory(ctx, placementStore{r}, r.settings.names(item), item)
 	item.Verdict.placements = placements{live: h.Live(), own: r.settings.placeOf(item), unread: err != nil}
 	return item
 }
@@ -176,7 +199,7 @@ func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Ite
 	}
 
 	var err error
-	if a.history, err = placement.Read(ctx, a.placementStore, names); err != nil {
+	if a.history, err = readHistory(ctx, a.placementStore, names, a.source); err != nil {
 		return a.stored(err, "Nothing was done because earlier corrections could not be read")
 	}
 
@@ -185,7 +208,7 @@ func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Ite
 		live = a.withoutParts(live, target)
 	}
 	if !applied {
-		a.settings.placementWarnings(offer, live, a.source, a.placement.Place)
+		a.settings.placementWarnings(offer, live, a.source.DeadLetter, a.placement.Place)
 	}
 
 	return true
@@ -200,7 +223,7 @@ func (a *attempt) place(ctx context.Context) bool {
 
 	var returned []string
 	for _, p := range a.history.Live() {
-		if a.source.isCopyOf(p) {
+		if a.source.DeadLetter.isCopyOf(p) {
 			returned = append(returned, p.Action)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
@@ -508,4 +509,47 @@ func TestImport_ResumesASplit(t *testing.T) {
 			require.Equal(t, 4, w.calls)
 		})
 	}
+}
+
+func TestCorrection_OfAnUnreadableMessageCoversItsReadableRepeat(t *testing.T) {
+	for show, want := range map[string]deadletter.Result{"A": deadletter.Duplicate, "B": deadletter.Refused} {
+		withShows(t, func(t *testing.T, w byShow) {
+			n, repeat := w.deadLetter(reason.MissingPartition, message("b", "{}")), w.soldOut("A")
+
+			out := w.act(editTo(booking(show), w.find(n)), n)[0]
+			require.Equal(t, deadletter.Applied, out.Result)
+			require.Contains(t, out.Detail, "If the sender has repeated it")
+
+			require.Equal(t, want, w.act(acknowledged(deadletter.Reprocess), repeat)[0].Result)
+		})
+	}
+}
+
+func TestEdit_WarnsOfMovingAnUnreadableMessageFromItsAppliedRepeat(t *testing.T) {
+	const source = "property:show"
+
+	s := setup{settings: func(s *deadletter.Settings) { s.Scope.Partition = source }}
+	inBubble(t, s, func(t *testing.T, f *fixture) {
+		w := byShow{fixture: f}
+		w.config.Admission.Partition = admission.MustParsePartitionSource(source)
+		w.use(handle)
+
+		inA := func(body string) int64 {
+			m := message("b", body)
+			m.ApplicationProperties = map[string]any{"show": "A"}
+			return w.deadLetter(reason.MaxDeliveryCountExceeded, m)
+		}
+		repeat, n := inA("{}"), inA("{")
+		require.Equal(t, deadletter.Applied, w.act(command(deadletter.Reprocess), repeat)[0].Result)
+
+		move := command(deadletter.Edit)
+		move.Edited = map[int64]*deadletter.DeadLetter{n: deadletter.Correction{Body: []byte("{}")}.Apply(w.find(n))}
+		require.NoError(t, w.review.DryRun(t.Context(),
+			deadletter.Application{Command: move, Steps: []deadletter.PlanStep{{Sequence: n, Action: deadletter.Edit}}},
+			func(o deadletter.Outcome) { require.Equal(t, deadletter.WouldAct, o.Result, o.Detail) }))
+
+		fix := deadletter.Correction{Body: []byte("{}"), Properties: map[string]string{"show": "B"}}
+		move.Edited[n] = fix.Apply(w.find(n))
+		requireRefused(t, w.act(move, n)[0], "second set")
+	})
 }

@@ -103,7 +103,12 @@ type EditPreview struct {
 	Changes []Change
 
 	unchanged bool
+	notice    string // repeats the part of Sentence that the outcome should show too
 }
+
+// repeatedElsewhere is no warning, because it holds whenever an edit supplies the key or partition.
+const repeatedElsewhere = "If the sender has repeated it in a readable form under another key or partition, " +
+	"both are applied."
 
 // PreviewEdit checks an edited message against the store without writing anything.
 func (r *Reviewer) PreviewEdit(ctx context.Context, original Item, edited *DeadLetter, c Choice) EditPreview {
@@ -146,6 +151,11 @@ func (r *Reviewer) compareEdit(original, edited Item, c Choice) EditPreview {
 	}
 
 	if !edited.Verdict.Kind.processed() {
+		placeUnknown := original.DocumentID == "" || r.settings.NeedsPartition() && original.partition == ""
+		if original.Verdict.Kind == Unreadable && placeUnknown {
+			p.notice = repeatedElsewhere
+			p.Sentence += " " + p.notice
+		}
 		r.settings.placementWarnings(
 			&p.Offer, original.Verdict.placements.live, original.DeadLetter, r.settings.placeOf(edited))
 	}

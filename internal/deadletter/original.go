@@ -39,14 +39,15 @@ func (a *attempt) checkAsEdit(ctx context.Context, offer *Offer) bool {
 		return true
 	}
 
-	a.source = l
 	original := a.Examine(ctx, l)
+	a.source = original
 	if original.Verdict.Retry {
 		return a.setResult(StoreDown, original.Verdict.Detail)
 	}
 
 	edit := a.compareEdit(original, a.item, a.Command.Choice)
 	if !edit.unchanged {
+		a.notice = edit.notice
 		a.originalNames = append(a.settings.names(original), l.positionNames()...)
 	}
 

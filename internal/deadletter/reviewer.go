@@ -180,6 +180,10 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 
 	item.Key = key.String()
 	item.DocumentID = key.DocumentID()
+	if err == nil && !r.settings.Unpartitioned {
+		item.partition = record.Partition
+	}
+
 	v := &item.Verdict
 	switch {
 	case errors.Is(err, worker.ErrNotFound):

@@ -91,10 +91,11 @@ type History struct {
 }
 
 // Read returns the history of the message with the given names. The first must be the one that its
-// copies are most likely to share: an action that corrects nothing appends to no other.
-func Read(ctx context.Context, s Store, names []Digest) (*History, error) {
+// copies are most likely to share: an action that corrects nothing appends to no other. The logs of
+// related are read too, but appended to only if a correction has linked them.
+func Read(ctx context.Context, s Store, names, related []Digest) (*History, error) {
 	h := &History{store: s, names: names, lengths: map[Digest]int{}, withdrawn: map[string]bool{}}
-	return h, h.read(ctx, names)
+	return h, h.read(ctx, slices.Concat(names, related))
 }
 
 // read reads the given logs and the linked ones, unless it has read them before.

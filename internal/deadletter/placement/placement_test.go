@@ -72,7 +72,7 @@ func (s *laggingStore) Read(_ context.Context, id string) ([]byte, error) {
 
 func read(t *testing.T, s placement.Store, names ...placement.Digest) *placement.History {
 	t.Helper()
-	h, err := placement.Read(t.Context(), s, names)
+	h, err := placement.Read(t.Context(), s, names, nil)
 	require.NoError(t, err)
 	return h
 }
@@ -176,7 +176,7 @@ func TestRead_RejectsADamagedRecord(t *testing.T) {
 		s := newStore(1, 0)
 		require.NoError(t, s.Create(t.Context(), "m-0", []byte("{")))
 
-		_, err := placement.Read(t.Context(), s, []placement.Digest{"m"})
+		_, err := placement.Read(t.Context(), s, []placement.Digest{"m"}, nil)
 		require.ErrorContains(t, err, "m-0 is damaged")
 	})
 }

@@ -97,7 +97,7 @@ func (o operator) remains(letter servicebus.Snapshot) bool {
 func command(a deadletter.Action) deadletter.Command {
 	return deadletter.Command{
 		Action: a,
-		Choice: deadletter.Choice{Acknowledged: true, UnknownProgram: true},
+		Choice: deadletter.Choice{Acknowledged: true, Again: true, UnknownProgram: true},
 		Actor:  "operator",
 		Why:    "model",
 	}

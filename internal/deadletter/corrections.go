@@ -68,7 +68,7 @@ func readHistory(
 	if item.DocumentID != "" {
 		earlier = append(earlier, unreadableKeyName(item.DocumentID))
 	}
-	if id, _ := item.DeadLetter.MessageID(); id != "" && id != item.DocumentID {
+	if id, _ := item.DeadLetter.MessageID(); id != "" {
 		earlier = append(earlier, unreadableIDName(id))
 	}
 

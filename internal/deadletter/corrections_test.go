@@ -512,16 +512,18 @@ func TestImport_ResumesASplit(t *testing.T) {
 }
 
 func TestCorrection_OfAnUnreadableMessageCoversItsReadableRepeat(t *testing.T) {
-	for show, want := range map[string]deadletter.Result{"A": deadletter.Duplicate, "B": deadletter.Refused} {
-		withShows(t, func(t *testing.T, w byShow) {
-			n, repeat := w.deadLetter(reason.MissingPartition, message("b", "{}")), w.soldOut("A")
+	for _, unreadable := range []string{"{}", "{"} {
+		for show, want := range map[string]deadletter.Result{"A": deadletter.Duplicate, "B": deadletter.Refused} {
+			withShows(t, func(t *testing.T, w byShow) {
+				n, repeat := w.deadLetter(reason.MissingPartition, message("b", unreadable)), w.soldOut("A")
 
-			out := w.act(editTo(booking(show), w.find(n)), n)[0]
-			require.Equal(t, deadletter.Applied, out.Result)
-			require.Contains(t, out.Detail, "If the sender has repeated it")
+				out := w.act(editTo(booking(show), w.find(n)), n)[0]
+				require.Equal(t, deadletter.Applied, out.Result)
+				require.Contains(t, out.Detail, "If the sender has repeated it")
 
-			require.Equal(t, want, w.act(acknowledged(deadletter.Reprocess), repeat)[0].Result)
-		})
+				require.Equal(t, want, w.act(acknowledged(deadletter.Reprocess), repeat)[0].Result, unreadable)
+			})
+		}
 	}
 }
 

@@ -105,6 +105,6 @@ func TestDeadletterApply_LargePlan(t *testing.T) {
 
 	t.Logf("applied %d in %s\n%s", n, time.Since(started).Round(time.Millisecond), stdout)
 	require.Zero(t, countDeadLetters(t, env))
-	require.Len(t, env.Account.Documents(env.Database, env.Container), 4*n,
-		"an order, an archive and two journal entries for each")
+	require.Len(t, env.Account.Documents(env.Database, env.Container), 5*n,
+		"an order, an archive, a placement and two journal entries for each")
 }

@@ -70,8 +70,8 @@ func (c *Cosmos) inboxSettings() []Setting {
 			Variable: "WORKER_INBOX_RECORD_TTL",
 			Flag:     "inbox-record-ttl",
 			Value:    flagvalue.Duration(&c.InboxRecordTTL, time.Minute, flagvalue.MaxDuration),
-			Help: "time to live of separate inbox records, which is the deduplication window; empty means " +
-				"forever",
+			Help: "time to live of separate inbox records, which is the deduplication window; at least 1m, " +
+				"and empty means forever",
 		},
 		{
 			Variable: "WORKER_READ_MARKERS",

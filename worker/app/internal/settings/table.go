@@ -465,7 +465,7 @@ func (d *draft) outboxSettings() []Setting {
 			Default:  "1m",
 			Value:    flagvalue.Duration(&d.worker.Outbox.SweepAfter, 10*time.Second, flagvalue.MaxDuration),
 			Help: "how long an outbox must be idle since its last write before a sweep sends it, so the sweep " +
-				"does not race the delivery",
+				"does not race the delivery; at least 10s",
 		},
 	}
 }
@@ -536,7 +536,7 @@ func (d *draft) reviewSettings() []Setting {
 			Flag:     "archive-retention",
 			Default:  "720h",
 			Value:    flagvalue.Duration(&d.review.ArchiveRetention, time.Hour, 366*24*time.Hour),
-			Help:     "how long removed dead letters stay in the archive and can be restored",
+			Help:     "how long removed dead letters stay in the archive and can be restored; 1h to 8784h",
 		},
 		{
 			Variable: "WORKER_DUPLICATE_DETECTION_WINDOW",

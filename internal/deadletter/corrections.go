@@ -39,11 +39,12 @@ func (s Settings) names(i Item) []placement.Digest {
 	}
 
 	// Without a hash, it is not known which differences count. A needless warning is the lesser harm.
-	if i.unreadableKey != "" {
-		return []placement.Digest{unreadableKeyName(i.unreadableKey), content}
+	names := []placement.Digest{unreadableKeyName(i.unreadableKey), content}
+	if i.unreadableKey == "" {
+		names[0] = placement.DigestOf("unreadable body", string(l.canonicalBody()))
 	}
 
-	names := []placement.Digest{placement.DigestOf("unreadable body", string(l.canonicalBody())), content}
+	// Another try may be so damaged that it has no key.
 	if id, _ := l.MessageID(); id != "" {
 		names = append(names, unreadableIDName(id))
 	}

@@ -472,6 +472,8 @@ func TestCorrection_CoversDuplicatesOfAnUnreadableMessage(t *testing.T) {
 	}{
 		"no partition":      {[2]sent{{"b", `{"x":1,"at":1}`}, {"b", `{"at":2,"x":1}`}}, deadletter.Refused},
 		"not JSON":          {[2]sent{{"b", `{"at":1`}, {"b", `{"at":2`}}, deadletter.Refused},
+		"key, then none":    {[2]sent{{"b", `{"x":1}`}, {"b", `{"x`}}, deadletter.Refused},
+		"none, then key":    {[2]sent{{"b", `{"x`}, {"b", `{"x":1}`}}, deadletter.Refused},
 		"no key":            {[2]sent{{"", `{"x":1,"y":2}`}, {"", `{"y":2, "x":1}`}}, deadletter.Refused},
 		"another key":       {[2]sent{{"b", `{"x":1}`}, {"c", `{"x":1}`}}, deadletter.Applied},
 		"other and keyless": {[2]sent{{"", `{"x":1}`}, {"", `{"x":2}`}}, deadletter.Applied},

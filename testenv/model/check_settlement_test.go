@@ -124,7 +124,8 @@ func (c *checker) inDoubt(t trace) bool {
 
 	return c.claims && !c.reconcilesSteps && slices.ContainsFunc(copies, func(t trace) bool {
 		unfinished := interrupted || t.Failure.leavesDoubt() || !c.healthy(t)
-		return needsOperator && unfinished || c.mayLoseRace(t) || c.lostResult(t)
+		expiredAfterRun := t.outcome == ttlExpired && !c.rerunnable(t)
+		return needsOperator && unfinished || c.mayLoseRace(t) || c.lostResult(t) || expiredAfterRun
 	})
 }
 

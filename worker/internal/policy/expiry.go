@@ -11,6 +11,9 @@ const (
 	expiryMargin = 5 * time.Minute
 	// longestLock is the longest lock duration that Service Bus allows.
 	longestLock = 5 * time.Minute
+	// contendedRuns is how often an expired message may run while it loses races. The messages that
+	// an outage has held all resume at once, with their hold time used up.
+	contendedRuns = 20
 )
 
 // Life returns how long from now a message may be due and still be received again, up to MaxHold.
@@ -43,7 +46,7 @@ func keep(f Facts, wait time.Duration) Plan {
 	switch {
 	case f.Stopping:
 		return Plan{Action: Expire}
-	case f.Cause == CauseInProgress, f.Cause == CauseLockTooShort:
+	case f.Cause == CauseInProgress, f.Cause == CauseLockTooShort, f.Cause == CauseStateMoved && f.Runs < contendedRuns:
 		return Plan{Action: Retry, Wait: wait} // the message itself has not failed
 	case left <= 0, f.Hung:
 		return Plan{Action: Expire}

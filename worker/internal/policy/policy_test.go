@@ -326,3 +326,17 @@ func randomFacts(random *rand.Rand) Facts {
 	}
 	return f
 }
+
+func TestNext_ExpiredMessageOutlastsAFewLostRaces(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	c := Config{Attempts: 3, MaxDeliveries: 10, HoldFor: time.Minute, Spread: time.Hour}
+	f := Facts{Cause: CauseStateMoved, Deliveries: 1, Passes: 30, Now: now}
+	f.HeldSince = now.Add(-MaxHold)
+	f.Expires = f.HeldSince
+
+	f.Runs = 3
+	require.Equal(t, Retry, c.Next(f).Action)
+
+	f.Runs = contendedRuns
+	require.Equal(t, Expire, c.Next(f).Action)
+}

@@ -39,8 +39,8 @@ func (s Settings) names(i Item) []placement.Digest {
 	}
 
 	// Without a hash, it is not known which differences count. A needless warning is the lesser harm.
-	names := []placement.Digest{unreadableKeyName(i.unreadableKey), content}
-	if i.unreadableKey == "" {
+	names := []placement.Digest{unreadableKeyName(i.DocumentID), content}
+	if i.DocumentID == "" {
 		names[0] = placement.DigestOf("unreadable body", string(l.canonicalBody()))
 	}
 
@@ -205,8 +205,9 @@ func (a *attempt) checkCorrections(ctx context.Context, offer *Offer, target Ite
 	}
 
 	live := a.history.Live()
-	if len(a.originalNames) > 0 {
-		live = a.withoutParts(live, target)
+	if of := a.splits[l.Sequence]; of != nil && len(a.originalNames) > 0 {
+		a.placement.Split = of().name
+		live = of().withoutParts(live, target)
 	}
 	if !applied {
 		a.settings.placementWarnings(offer, live, a.source.DeadLetter, a.placement.Place)

@@ -497,20 +497,68 @@ func TestCorrection_CoversDuplicatesOfAnUnreadableMessage(t *testing.T) {
 	}
 }
 
+// importFile imports lines with new keys, and counts the results.
+func (w *till) importFile(lines ...*deadletter.DeadLetter) map[deadletter.Result]int {
+	s, err := w.review.Import(w.t.Context(), deadletter.Application{Command: newKey(deadletter.Reprocess)}, lines)
+	require.NoError(w.t, err)
+	return s.Counts
+}
+
 func TestImport_ResumesASplit(t *testing.T) {
-	for _, first := range []string{"a", "b"} {
+	for _, failing := range []string{"a", "b"} {
 		withTill(t, worker.Intervene, func(t *testing.T, w *till) {
 			n := w.exhausted()
-			parts := map[string]*deadletter.DeadLetter{"a": w.line(n, "a", "7"), "b": w.line(n, "b", "3")}
-			require.Equal(t, deadletter.Applied, imported(t, w.review, newKey(deadletter.Reprocess), parts[first]).Result)
+			w.journal.Fail = func(e deadletter.Entry) error {
+				if e.MessageID == failing {
+					return errTest
+				}
+				return nil
+			}
+			require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 1, deadletter.Broken: 1},
+				w.importFile(w.line(n, "a", "7"), w.line(n, "b", "3")))
 
-			s, err := w.review.Import(t.Context(), deadletter.Application{Command: newKey(deadletter.Reprocess)},
-				[]*deadletter.DeadLetter{parts["a"], parts["b"]})
-			require.NoError(t, err)
-			require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 1, deadletter.Duplicate: 1}, s.Counts)
+			w.journal.Fail = nil
+			require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 1, deadletter.Duplicate: 1},
+				w.importFile(w.line(n, "a", "7"), w.line(n, "b", "3")))
 			require.Equal(t, 4, w.calls)
 		})
 	}
+}
+
+func TestImport_AddsNoPartToAFinishedCorrection(t *testing.T) {
+	withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+		n := w.exhausted()
+		require.Equal(t, map[deadletter.Result]int{deadletter.Applied: 1}, w.importFile(w.line(n, "a", "7")))
+
+		require.Equal(t, map[deadletter.Result]int{deadletter.Refused: 1, deadletter.Duplicate: 1},
+			w.importFile(w.line(n, "b", "3"), w.line(n, "a", "7")))
+		require.Equal(t, 2, w.calls)
+	})
+}
+
+func TestCorrection_FindsTheKeyBesideAnUnreadablePartition(t *testing.T) {
+	withShows(t, func(t *testing.T, w byShow) {
+		var err error
+		w.config.Admission.KeySource, err = admission.ParseKeySource("property:ref")
+		require.NoError(t, err)
+		w.use(handle)
+
+		send := func(id, body string) int64 {
+			m := message(id, body)
+			m.ApplicationProperties = map[string]any{"ref": "b"}
+			return w.deadLetter(reason.MaxDeliveryCountExceeded, m)
+		}
+		n, unreadable, readable := send("x0", "{"), send("x1", `{"`), send("x2", booking("A"))
+
+		rekey := command(deadletter.Edit)
+		fix := deadletter.Correction{Body: []byte(booking("B")), Properties: map[string]string{"ref": "c"}}
+		rekey.Edited = map[int64]*deadletter.DeadLetter{n: fix.Apply(w.find(n))}
+		requireRefused(t, w.act(rekey, n)[0], "changes the key")
+
+		require.Equal(t, deadletter.Applied, w.act(editTo(booking("B"), w.find(n)), n)[0].Result)
+		requireRefused(t, w.act(editTo(booking("C"), w.find(unreadable)), unreadable)[0], "--apply-again")
+		requireRefused(t, w.act(acknowledged(deadletter.Reprocess), readable)[0], "--apply-again")
+	})
 }
 
 func TestCorrection_OfAnUnreadableMessageCoversItsReadableRepeat(t *testing.T) {

@@ -56,8 +56,6 @@ type Item struct {
 	parameters fingerprint.Parameters
 	// partition is the message's partition key value, if it was admitted.
 	partition string
-	// unreadableKey is the document ID of an unreadable message's key, even if it has no partition.
-	unreadableKey string
 	// keyTaken is true if a record is stored under the key.
 	keyTaken bool
 	// rawBody is [Settings.RawBodies].
@@ -170,16 +168,18 @@ func (i *Item) setRecord(stored *worker.Record, s Settings) {
 // applied.
 func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 	key, record, err := r.pipeline.Lookup(ctx, item.DeadLetter.Received())
-	if key.Value != "" {
-		item.unreadableKey = key.DocumentID()
-	}
-	if _, none := errors.AsType[*reason.Refusal](err); none {
+	_, refused := errors.AsType[*reason.Refusal](err)
+	if refused && key.Value == "" {
 		item.Absence = "The message has no key."
 		return
 	}
 
 	item.Key = key.String()
 	item.DocumentID = key.DocumentID()
+	if refused {
+		item.Absence = "It was not looked up, because its partition is not known."
+		return
+	}
 	if err == nil && !r.settings.Unpartitioned {
 		item.partition = record.Partition
 	}

@@ -9,10 +9,17 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter/placement"
 )
 
-// splits holds the lines of an import by sequence number, because an operator can split one dead
-// letter into several messages. Each part then has a key of its own, and all of them are wanted.
-// The lines are examined only when one of them meets another's placement.
-type splits map[int64]func() []Item
+// A split is the lines of a file that come from one dead letter. An operator can divide a message
+// into parts with keys of their own, and all of them are then wanted.
+type split struct {
+	lines map[placement.Place][]Item
+	// name recognises the placements of an earlier run of the file, but not those of a correction that
+	// stood for the whole message.
+	name placement.Digest
+}
+
+// splits holds the splits of a file by sequence number. Each is examined when it is first needed.
+type splits map[int64]func() split
 
 func (r *Reviewer) splitsOf(ctx context.Context, file []*DeadLetter) splits {
 	lines := map[int64][]*DeadLetter{}
@@ -22,32 +29,36 @@ func (r *Reviewer) splitsOf(ctx context.Context, file []*DeadLetter) splits {
 
 	s := splits{}
 	for sequence, parts := range lines {
-		if sequence == 0 || len(parts) == 1 {
-			continue
+		if sequence != 0 && len(parts) > 1 {
+			s[sequence] = sync.OnceValue(func() split { return r.examineSplit(ctx, parts) })
 		}
-
-		s[sequence] = sync.OnceValue(func() (items []Item) {
-			for _, l := range parts {
-				items = append(items, r.examineWithRetry(ctx, l))
-			}
-			return items
-		})
 	}
 
 	return s
 }
 
-// withoutParts removes the placements of the other parts of line, from this run or an earlier one.
-func (r *run) withoutParts(live []placement.Placement, line Item) []placement.Placement {
-	others := r.splits[line.DeadLetter.Sequence]
-	if others == nil {
-		return live
+func (r *Reviewer) examineSplit(ctx context.Context, parts []*DeadLetter) split {
+	s := split{lines: map[placement.Place][]Item{}}
+
+	var places []string
+	for _, l := range parts {
+		item := r.examineWithRetry(ctx, l)
+		p := r.settings.placeOf(item)
+		s.lines[p] = append(s.lines[p], item)
+		places = append(places, string(p.Key+p.Partition))
 	}
 
+	slices.Sort(places)
+	s.name = placement.DigestOf(places...)
+
+	return s
+}
+
+// withoutParts removes the placements of the other parts of line.
+func (s split) withoutParts(live []placement.Placement, line Item) []placement.Placement {
 	return slices.DeleteFunc(live, func(p placement.Placement) bool {
-		return len(p.Links) > 0 && slices.ContainsFunc(others(), func(other Item) bool {
-			// A conflict shows that the correction at this place was not that line.
-			return r.settings.placeOf(other) == p.Place && other.Verdict.Kind != Conflict && areParts(other, line)
+		return p.Split == s.name && slices.ContainsFunc(s.lines[p.Place], func(other Item) bool {
+			return areParts(other, line)
 		})
 	})
 }

@@ -64,6 +64,7 @@ func (a *Admitter) Admit(m *azservicebus.ReceivedMessage) (Message, *reason.Refu
 }
 
 // Key returns a message's key and partition even if its body is unreadable, for dead-letter review.
+// If only the partition is missing, it returns the key with the refusal.
 func (a *Admitter) Key(m *azservicebus.ReceivedMessage) (key identity.Key, partition string, refusal *reason.Refusal) {
 	msg, refusal, _ := a.examine(m)
 	return msg.Key, msg.Partition, refusal
@@ -81,11 +82,14 @@ func (a *Admitter) examine(m *azservicebus.ReceivedMessage) (msg Message, refusa
 
 	msg = metadataOf(m)
 	unreadable = a.read(m, &msg)
-	if unreadable != nil && a.identityInBody(msg) {
+	if unreadable != nil && a.keyInBody(msg) {
 		return msg, unreadable, unreadable
 	}
 
 	msg.Key, refusal = a.key(m, msg)
+	if unreadable != nil && a.cfg.Partition.FromBody() {
+		refusal = unreadable
+	}
 	if refusal != nil {
 		return msg, refusal, unreadable
 	}
@@ -96,8 +100,8 @@ func (a *Admitter) examine(m *azservicebus.ReceivedMessage) (msg Message, refusa
 	return msg, refusal, unreadable
 }
 
-func (a *Admitter) identityInBody(msg Message) bool {
-	return a.cfg.KeySource.form == formBody || a.cfg.Partition.FromBody() ||
+func (a *Admitter) keyInBody(msg Message) bool {
+	return a.cfg.KeySource.form == formBody ||
 		a.cfg.KeySource.form == formCloudEvents && !binaryEvent(msg.ApplicationProperties)
 }
 

@@ -65,6 +65,8 @@ type Placement struct {
 	// Links holds the names of the message that the action corrects, if it does. Every later action on
 	// the correction appends to those logs too, so they hold all that derives from the message.
 	Links []Digest `json:"links,omitempty"`
+	// Split identifies the set of parts that the message was split into, if it was.
+	Split Digest `json:"split,omitempty"`
 	// Copy identifies the copy that the action sends to the queue, if any.
 	Copy Digest `json:"copy,omitempty"`
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -327,4 +328,58 @@ func TestMigration_LookupFindsRecordUnderEarlierSettings(t *testing.T) {
 		require.NoError(b, err)
 		require.NotEmpty(b, record.Attempt)
 	})
+}
+
+// failingFinds fails two calls of Find in a row: the first by an outage, the second without one.
+type failingFinds struct {
+	*cosmosstore.Store
+	from  int64
+	calls atomic.Int64
+}
+
+func (s *failingFinds) Find(ctx context.Context, partition, id string) (worker.Record, error) {
+	switch s.calls.Add(1) {
+	case s.from:
+		return worker.Record{}, &worker.UnavailableError{Cause: errors.New("connection lost")}
+	case s.from + 1:
+		return worker.Record{}, &worker.UncertainError{Reason: reason.NeverStorable, Cause: errors.New("garbled")}
+	}
+	return s.Store.Find(ctx, partition, id)
+}
+
+func TestMigration_FailedLookupsKeepTheEarlierClaim(t *testing.T) {
+	t.Parallel()
+
+	for from := int64(1); from <= 5; from++ {
+		// Every pass in a session begins with a lookup.
+		withSessionBank(t, func(b *bank) {
+			b.config.Claim = worker.ClaimConfig{Lease: lease, OnExpired: worker.Intervene, OnceOnly: true}
+			b.config.Program = "bank"
+			b.config.Manifest.Source = "orders"
+			_, err := b.committer().Commit(b.Context(), requestWithKey("register"), returning(worker.Ignore(""), nil))
+			require.NoError(b, err)
+
+			m := bankMessage("1", `{}`)
+			m.SessionID = new("p")
+			b.replica(followedBy(b.topUp(nil), returning(worker.Effects{}, errors.New("next step failed")))).
+				Process(b.Context(), m)
+			b.requireCharges(1)
+
+			b.config.Admission.Consumer = "renamed"
+			migration := worker.Migration{Reason: "test", Overlap: time.Hour}
+			require.NoError(b, worker.MigrateManifest(b.Context(), b.config, b.open(), migration))
+
+			store := &failingFinds{Store: b.open(), from: from}
+			w, err := worker.New(b.config, b.env.Broker(), store, b.topUp(nil))
+			require.NoError(b, err)
+
+			b.enqueue("1")
+			ctx, stop := context.WithTimeout(b.Context(), 10*time.Minute)
+			defer stop()
+			_ = w.Run(ctx)
+
+			b.requireCharges(1)
+			b.requireBalance("a", 10)
+		})
+	}
 }

@@ -47,7 +47,8 @@ func (t *transaction) lookForCommit(ctx context.Context) *result {
 
 // lookUp judges the message by its inbox record, if it has one.
 func (t *transaction) lookUp(ctx context.Context) *result {
-	if t.relocated() {
+	away, from := t.relocated(), earlierLocation{key: t.commit.Key, partition: t.commit.Partition}
+	if away {
 		t.relocate(t.home)
 	}
 
@@ -68,6 +69,9 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 			return res
 		}
 	case !errors.Is(err, ErrNotFound) && (classify(err).outage() || t.mayMissRecord()):
+		if away { // the next pass may not look again, and would begin a second claim at home
+			t.relocate(from)
+		}
 		return t.storeFailed(ctx, err)
 	}
 	return nil

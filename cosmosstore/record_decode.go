@@ -79,6 +79,7 @@ func (d document) record(now time.Time) worker.Record {
 		Ignored:        stringOf(req["ignored"]),
 		Outbox:         string(req["outbox"]) == "true",
 		ReusableKey:    string(req["reusableKey"]) == "true",
+		Erased:         string(req["erased"]) == "true",
 		Route:          valueOf[map[string]string](req["route"]),
 		Steps:          decodeSteps(valueOf[[]stepMember](req["steps"])),
 		Parts:          valueOf[[]string](req["parts"]),

@@ -36,6 +36,7 @@ type storedRecord struct {
 	Ignored        string                   `json:"ignored,omitempty"`
 	Steps          []storedStep             `json:"steps,omitempty"`
 	Claim          *storedClaim             `json:"claim,omitempty"`
+	Erased         bool                     `json:"erased,omitempty"`
 }
 
 // A storedClaim is the lease of a record in progress. It begins when the row is written.
@@ -252,6 +253,7 @@ func (stored storedRecord) copyTo(r *worker.Record) {
 	r.Route = stored.Route
 	r.Outbox = stored.Outbox
 	r.Ignored = stored.Ignored
+	r.Erased = stored.Erased
 
 	for _, s := range stored.Steps {
 		step := worker.Step{Name: s.Name, Within: s.Within}

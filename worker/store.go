@@ -167,6 +167,9 @@ type Record struct {
 	Route map[string]string
 	// ReusableKey is [Commit.ReusableKey].
 	ReusableKey bool
+	// Erased is true if an operator has removed the outcome, the steps' results and any kept body.
+	// The record still proves the commit.
+	Erased bool
 }
 
 // ordinary reports whether r is not an inbox record but a document that shares the message's id,

@@ -6,7 +6,6 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/orderworker/orderworker/internal/textfmt"
@@ -26,7 +25,6 @@ func (t *telemetry) with(attrs ...attribute.KeyValue) []attribute.KeyValue {
 // because the conventions let a backend look for the creation context in either place. With a
 // parent-based sampler, it is recorded only if the sender's span was.
 func (t *telemetry) startSpan(ctx context.Context, m *azservicebus.ReceivedMessage) (context.Context, trace.Span) {
-	ctx = propagation.TraceContext{}.Extract(ctx, carrier(m))
 	attrs := t.with(
 		attrSystem.String("servicebus"),
 		attrDestination.String(t.name),
@@ -41,7 +39,10 @@ func (t *telemetry) startSpan(ctx context.Context, m *azservicebus.ReceivedMessa
 	}
 
 	options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(attrs...)}
-	if sender := trace.SpanContextFromContext(ctx); sender.IsValid() {
+	for i, sender := range senderSpans(m) {
+		if i == 0 {
+			ctx = trace.ContextWithRemoteSpanContext(ctx, sender)
+		}
 		options = append(options, trace.WithLinks(trace.Link{SpanContext: sender}))
 	}
 
@@ -90,20 +91,4 @@ func (t *telemetry) endSpan(span trace.Span, r Result, a policy.Action, how cons
 	}
 
 	span.SetAttributes(attrs...)
-}
-
-// carrier returns a message's trace context. The Azure SDKs send the traceparent value as
-// Diagnostic-Id, which is used if traceparent is missing.
-func carrier(m *azservicebus.ReceivedMessage) propagation.MapCarrier {
-	c := propagation.MapCarrier{}
-	if v, ok := m.ApplicationProperties["Diagnostic-Id"].(string); ok {
-		c["traceparent"] = v
-	}
-
-	for _, name := range [...]string{"traceparent", "tracestate"} {
-		if v, ok := m.ApplicationProperties[name].(string); ok {
-			c[name] = v
-		}
-	}
-	return c
 }

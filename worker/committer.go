@@ -12,6 +12,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/internal/body"
 	"github.com/orderworker/orderworker/worker/identity"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/reason"
@@ -38,6 +39,10 @@ type Request struct {
 	Operation string
 	// Body is the content. It may be empty.
 	Body []byte
+	// Digest, if not empty, is compared in place of Body. Set it when retries differ, as multipart
+	// boundaries and webhook timestamps do. Body may then be anything within the size limit. A
+	// request with a Digest never matches one without: the error is [ErrKeyReused].
+	Digest []byte
 
 	// ContentType, SessionID and Properties are passed to the handler and the partition source, and
 	// are not compared. SessionID does not order requests.
@@ -190,6 +195,7 @@ func (r Request) message() *azservicebus.ReceivedMessage {
 		EnqueuedTime:          new(time.Now()),
 		RawAMQPMessage: &azservicebus.AMQPAnnotatedMessage{
 			Properties: &azservicebus.AMQPAnnotatedMessageProperties{MessageID: key},
+			Footer:     map[any]any{body.DigestAnnotation: r.Digest},
 		},
 	}
 }

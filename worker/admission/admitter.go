@@ -82,6 +82,9 @@ func (a *Admitter) examine(m *azservicebus.ReceivedMessage) (msg Message, refusa
 
 	msg = metadataOf(m)
 	unreadable = a.read(m, &msg)
+	if digest := digestOf(m); len(digest) > 0 {
+		unreadable = a.useDigest(m, &msg, digest, unreadable)
+	}
 	if unreadable != nil && a.keyInBody(msg) {
 		return msg, unreadable, unreadable
 	}
@@ -230,9 +233,16 @@ func unwrap(content []byte) ([]byte, bool, *reason.Refusal) {
 // Content returns the bytes that the given parameters hash. They differ from m.Body if the
 // parameters come from another configuration. The error is a [*reason.Refusal].
 func (a *Admitter) Content(m Message, r fingerprint.Parameters) ([]byte, error) {
-	if m.whole == nil {
+	switch hasDigest := len(m.digest) > 0; {
+	case hasDigest != (r.Part == fingerprint.PartDigest):
+		// Equal bodies prove nothing, because a digest may stand for more than the body.
+		return nil, reason.Refuse(reason.MissingSelection, "Only one of the two requests has a digest.")
+	case hasDigest:
+		return m.digest, nil
+	case m.whole == nil:
 		return m.Body, nil
 	}
+
 	content, _, refusal := selectContent(m, r)
 	if refusal != nil {
 		return nil, refusal

@@ -28,7 +28,7 @@ type Message struct {
 	// Body is the content, verbatim except that any envelope, compression and byte order mark are
 	// removed. It may alias the received message and must not be modified.
 	Body []byte
-	// Fingerprint is the hash of Body under the configured parameters.
+	// Fingerprint is the hash of Body under the configured parameters, or of a request's digest.
 	Fingerprint fingerprint.Fingerprint
 
 	// MessageID is the broker's message ID. A typed ID is formatted like its key, such as
@@ -59,6 +59,8 @@ type Message struct {
 
 	// whole is the decoded body, and envelope the wrapper that Body was extracted from.
 	whole, envelope []byte
+	// digest is compared in place of the body, if a request has one.
+	digest []byte
 	// id is the MessageId as a key. rawIDs holds the MessageId and correlation ID with their AMQP
 	// types.
 	id     identity.Key

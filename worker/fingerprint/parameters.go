@@ -23,6 +23,8 @@ const (
 	PartData = "data"
 	// PartMassTransit hashes the message inside a MassTransit envelope.
 	PartMassTransit = "masstransit"
+	// PartDigest hashes the digest that a request gives in place of its body.
+	PartDigest = "digest"
 )
 
 // Parameters define how a fingerprint is computed. Their JSON form is stored and must stay readable
@@ -39,7 +41,7 @@ type Parameters struct {
 	Ignore []string `json:"ignore,omitempty"`
 	// Only lists JSON pointers to the only values that are hashed.
 	Only []string `json:"only,omitempty"`
-	// Part is empty to hash the whole body, or [PartData] or [PartMassTransit].
+	// Part is empty to hash the whole body, or [PartData], [PartMassTransit] or [PartDigest].
 	Part string `json:"part,omitempty"`
 	// Unwrap is true if a body that is a JSON string is replaced by its value, once.
 	Unwrap bool `json:"unwrap,omitempty"`
@@ -89,7 +91,7 @@ func (e *FieldError) Error() string { return e.Problem }
 func (r Parameters) Validate() error {
 	var errs []error
 	form := r.Form == FormJSON || r.Form == FormBytes
-	part := r.Part == "" || r.Part == PartData || r.Part == PartMassTransit
+	part := r.Part == "" || r.Part == PartData || r.Part == PartMassTransit || r.Part == PartDigest
 	if r.Version != Version1 || r.Algorithm != SHA256 || !form || !part {
 		errs = append(
 			errs,

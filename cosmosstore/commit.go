@@ -177,11 +177,16 @@ func (k *committer) makePlan(ctx context.Context) (err error) {
 		k.conn.incompatible.Store(m)
 	}
 
+	fits := true
 	if err == nil && k.state != stateClaimed {
-		k.protect(ctx)
+		fits = k.protect(ctx)
 		k.planReceipt()
 	}
 
+	if k.hasLineage() && (!fits || k.plan.size() > storable.MaxBytes) {
+		k.dropLineage()
+		return k.makePlan(ctx)
+	}
 	return err
 }
 

@@ -23,8 +23,9 @@ const (
 var errReadOutdated = errors.New("cosmosstore: the primary has another version")
 
 // protect makes the plan depend on its reads. A write of a document that was read becomes
-// conditional. Any other read needs a check operation or, where that is impossible, a reread.
-func (k *committer) protect(ctx context.Context) {
+// conditional. Any other read needs a check operation or, where that is impossible, a reread. It
+// returns false if the plan must be made again without its lineage, to leave room for the checks.
+func (k *committer) protect(ctx context.Context) (fits bool) {
 	l := k.conn.layout
 
 	var checks []planned
@@ -48,7 +49,7 @@ func (k *committer) protect(ctx context.Context) {
 
 	checks = append(checks, l.fenceWrites(k.plan.partition, k.commit.Changes, reads)...)
 	if len(checks) == 0 || !k.mayCheck() {
-		return
+		return true
 	}
 
 	checked := k.plan
@@ -56,14 +57,19 @@ func (k *committer) protect(ctx context.Context) {
 	checked.rereads = fenced
 	checked.checked = true
 	if checked.checkBounds(true) != nil {
+		if k.hasLineage() && checked.size() > storable.MaxBytes {
+			return false
+		}
+
 		k.warnOnce(ctx, weakerIsolation, Finding{
 			Text: "The reads and writes of a message exceed one transaction",
 			Fix:  "Read fewer documents, or use worker.ReadUnprotected.",
 		})
-		return
+		return true
 	}
 
 	k.plan = checked
+	return true
 }
 
 const weakerIsolation = "reads are validated before the commit instead of in it"

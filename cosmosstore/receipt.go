@@ -49,14 +49,7 @@ func (k *committer) runWithReceipt(ctx context.Context) (*worker.Outcome, error)
 	l := k.lookup()
 	change := k.commit.Changes[0]
 	reads := k.commit.Reads
-
-	request := requestOf(k.commit, "", time.Now())
-	request.addRecord(k.commit, "")
-	k.receipt = &receipt{
-		Document: k.commit.DocumentID,
-		Request:  encoded(request),
-		Deleted:  change.Kind == worker.ChangeDelete,
-	}
+	k.receipt = k.newReceipt()
 
 	for range maxTries {
 		target, record, err := l.findReceipt(ctx)
@@ -65,6 +58,11 @@ func (k *committer) runWithReceipt(ctx context.Context) (*worker.Outcome, error)
 		}
 		if err != nil {
 			return nil, err
+		}
+
+		// A patch adds the receipt to a document whose size the plan does not show.
+		if k.hasLineage() && target.size()+k.plan.size() > nearLimit {
+			k.dropLineage()
 		}
 
 		read, wasRead := findRead(reads, change.ID)
@@ -89,6 +87,17 @@ func (k *committer) runWithReceipt(ctx context.Context) (*worker.Outcome, error)
 	}
 
 	return nil, &worker.StateMovedError{Document: change.ID, Cause: errReadOutdated}
+}
+
+func (k *committer) newReceipt() *receipt {
+	request := requestOf(k.commit, "", time.Now())
+	request.addRecord(k.commit, "")
+
+	return &receipt{
+		Document: k.commit.DocumentID,
+		Request:  encoded(request),
+		Deleted:  k.commit.Changes[0].Kind == worker.ChangeDelete,
+	}
 }
 
 // writeWithReceipt applies the change and saves its receipt. Saving it before the message is

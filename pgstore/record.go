@@ -29,6 +29,8 @@ type storedRecord struct {
 	Fingerprint    *fingerprint.Fingerprint `json:"fingerprint"`
 	SequenceNumber int64                    `json:"sequenceNumber,omitempty"`
 	EnqueuedAt     time.Time                `json:"enqueuedAt,omitzero"`
+	SessionID      string                   `json:"sessionId,omitempty"`
+	Lineage        worker.Lineage           `json:"lineage,omitzero"`
 	Program        string                   `json:"program,omitempty"`
 	ProgramVersion string                   `json:"programVersion,omitempty"`
 	Route          map[string]string        `json:"route,omitempty"`
@@ -128,6 +130,8 @@ func recordOf(c worker.Commit) storedRecord {
 		Fingerprint:    &c.Fingerprint,
 		SequenceNumber: c.SequenceNumber,
 		EnqueuedAt:     c.EnqueuedAt.UTC(),
+		SessionID:      c.SessionID,
+		Lineage:        c.Lineage,
 		Program:        c.Program,
 		ProgramVersion: c.ProgramVersion,
 		Route:          c.Route,
@@ -248,6 +252,8 @@ func (stored storedRecord) copyTo(r *worker.Record) {
 	r.Fingerprint = stored.Fingerprint
 	r.SequenceNumber = stored.SequenceNumber
 	r.EnqueuedAt = stored.EnqueuedAt
+	r.SessionID = stored.SessionID
+	r.Lineage = stored.Lineage
 	r.Program = stored.Program
 	r.ProgramVersion = stored.ProgramVersion
 	r.Route = stored.Route

@@ -119,6 +119,7 @@ func (g *manifestGuard) reconcile(log manifest.Log, write bool) (*manifest.Gener
 
 	view.embeddedRecords = log.MayOverwriteRecords(next)
 	view.movedRecords = log.MayHaveMovedRecords(next)
+	view.receivers = g.receiversIn(log)
 	g.view.Store(view)
 	return nil, nil
 }

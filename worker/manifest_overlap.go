@@ -24,6 +24,8 @@ type manifestView struct {
 	movedRecords    bool
 	// separated covers the messages that may repeat one whose record is only embedded.
 	separated overlap
+	// receivers holds the sources that consume each destination.
+	receivers map[string][]knownReceiver
 }
 
 // An overlap locates records under replaced settings, for messages enqueued up to until.

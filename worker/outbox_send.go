@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/causelink"
 	"github.com/orderworker/orderworker/internal/messagejson"
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/internal/dispatch"
@@ -118,7 +119,7 @@ func (o *outboxes) send(ctx context.Context, u Unsent) error {
 		return nil
 	}
 
-	left, err := o.dispatch(ctx, u.Messages)
+	left, err := o.dispatch(ctx, u)
 	if len(left) == 0 {
 		return err
 	}
@@ -133,15 +134,15 @@ func (o *outboxes) send(ctx context.Context, u Unsent) error {
 	return err
 }
 
-// dispatch sends messages. On failure it returns the names of those that were not accepted.
-func (o *outboxes) dispatch(ctx context.Context, messages []Sending) (left []string, err error) {
+// dispatch sends u.Messages. On failure it returns the names of those that were not accepted.
+func (o *outboxes) dispatch(ctx context.Context, u Unsent) (left []string, err error) {
 	if isNil(o.config.Sender) {
 		return nil, errNoSender
 	}
 
-	batches, err := batchByDestination(messages)
+	batches, err := batchByDestination(u)
 	if err != nil {
-		for _, m := range messages {
+		for _, m := range u.Messages {
 			left = append(left, m.Name)
 		}
 		return left, err
@@ -149,9 +150,11 @@ func (o *outboxes) dispatch(ctx context.Context, messages []Sending) (left []str
 	return o.dispatcher.Send(ctx, batches)
 }
 
-func batchByDestination(messages []Sending) ([]dispatch.Batch, error) {
+// batchByDestination also names the cause in each message. Doing so only now keeps it out of the
+// commit, which has a size limit.
+func batchByDestination(u Unsent) ([]dispatch.Batch, error) {
 	var batches []dispatch.Batch
-	for _, m := range messages {
+	for _, m := range u.Messages {
 		if m.message == nil {
 			decoded, err := messagejson.Decode(m.Line)
 			if err != nil {
@@ -166,7 +169,7 @@ func batchByDestination(messages []Sending) ([]dispatch.Batch, error) {
 			batches = append(batches, dispatch.Batch{To: m.To})
 		}
 		batches[i].Names = append(batches[i].Names, m.Name)
-		batches[i].Messages = append(batches[i].Messages, m.message)
+		batches[i].Messages = append(batches[i].Messages, causelink.Attach(m.message, u.DocumentID, u.Partition))
 	}
 
 	return batches, nil

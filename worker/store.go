@@ -51,6 +51,10 @@ type Commit struct {
 	MessageID      string
 	SequenceNumber int64
 	EnqueuedAt     time.Time
+	// SessionID and Lineage are stored in the record for operators. A store may omit them, and must
+	// if they would make the commit too large.
+	SessionID string
+	Lineage   Lineage
 	// Body is [Message.Body], for a store that is configured to keep it as [Record.Content].
 	Body []byte
 	// Program and ProgramVersion name the program whose handler made Documents.
@@ -105,6 +109,8 @@ func (c Commit) withoutEffects() Commit {
 	c.Outcome = nil
 	c.Ignored = ""
 	c.Messages = nil
+	c.Lineage.Sent = nil
+	c.Lineage.Unlisted = 0
 	c.Replay = 0
 	c.Reads = nil
 	return c
@@ -147,6 +153,9 @@ type Record struct {
 	SequenceNumber int64
 	EnqueuedAt     time.Time
 	CommittedAt    time.Time
+	// SessionID and Lineage are those of the [Commit]. They are zero if they were not stored.
+	SessionID string
+	Lineage   Lineage
 	// Claim is non-nil if the record is in progress and nothing is committed.
 	Claim *ClaimRecord
 	// Stale is true if the message was stale and only the record was committed.

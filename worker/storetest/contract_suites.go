@@ -50,6 +50,7 @@ func claimTests(o Options) []test {
 func outboxTests(o Options) []test {
 	return []test{
 		{"keeps outgoing messages until sent", true, keepsMessages},
+		{"the record keeps the lineage and the session", true, keepsLineage},
 		{"keeps the remainder of a partial send", true, keepsUnsentRemainder},
 		{"a failed commit adds no outgoing messages", true, dropsUncommittedMessages},
 		{"concurrent relays have one winner", true, takesUpOnce},

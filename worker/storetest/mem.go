@@ -265,6 +265,8 @@ func newDocument(c worker.Commit, stale bool) document {
 		SequenceNumber: c.SequenceNumber,
 		EnqueuedAt:     c.EnqueuedAt,
 		CommittedAt:    time.Now(),
+		SessionID:      c.SessionID,
+		Lineage:        c.Lineage,
 		Outcome:        bytes.Clone(c.Outcome),
 		Stale:          stale,
 		Ignored:        c.Ignored,
@@ -272,6 +274,10 @@ func newDocument(c worker.Commit, stale bool) document {
 		Steps:          slices.Clone(c.Steps),
 		Route:          maps.Clone(c.Route),
 		Outbox:         len(c.Messages) > 0,
+	}
+	if len(c.Messages) == 0 { // a stale commit sends nothing
+		d.record.Lineage.Sent = nil
+		d.record.Lineage.Unlisted = 0
 	}
 	if len(c.Documents) == 0 {
 		return d

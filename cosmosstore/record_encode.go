@@ -34,7 +34,7 @@ type requestMember struct {
 	Route          map[string]string       `json:"route,omitempty"`
 	State          string                  `json:"state,omitempty"`
 	Outcome        json.RawMessage         `json:"outcome,omitempty"`
-	// OutcomeText is the original outcome, if Cosmos DB would round one of its numbers.
+	// OutcomeText is the original outcome, if Cosmos DB might return Outcome as other bytes.
 	OutcomeText string `json:"outcomeText,omitempty"`
 	Ignored     string `json:"ignored,omitempty"`
 	Outbox      bool   `json:"outbox,omitempty"`
@@ -97,16 +97,11 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 	r.ProgramVersion = c.ProgramVersion
 	r.Hash = c.Fingerprint.Hash
 	r.Parameters = new(c.Fingerprint.Parameters) // a pointer into c would move all of it to the heap
-	r.Outcome = c.Outcome
+	r.Outcome, r.OutcomeText = storedOutcome(c.Outcome)
 	r.Ignored = c.Ignored
 	r.ReusableKey = c.ReusableKey
 	r.Outbox = len(c.Messages) > 0
 	r.EnqueuedAt = timeText(c.EnqueuedAt)
-	if len(c.Outcome) > 0 {
-		if rounded, err := fingerprint.Inexact(c.Outcome, 0); err == nil && len(rounded) > 0 {
-			r.OutcomeText = string(c.Outcome)
-		}
-	}
 
 	switch n := c.SequenceNumber; {
 	case n == 0:

@@ -156,14 +156,7 @@ func TestEffects_ValidationErrors(t *testing.T) {
 			"counted twice",
 		},
 		{"malformed outcome", withOutcome(`{"x":`), "an Outcome"},
-		{"outcome number out of range", withOutcome(`{"x":1e400}`), "an Outcome that cannot be stored"},
 		{"an outcome that is not UTF-8", withOutcome("\"\xff\""), "UTF-8"},
-		{
-			"an outcome that nests too deeply",
-			withOutcome(strings.Repeat("[", 127) + strings.Repeat("]", 127)),
-			"an Outcome that cannot be stored",
-		},
-		{"duplicate member in the outcome", withOutcome(`{"x":1,"x":2}`), "duplicate member"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, servicebus.Queue{}, func(e *env) {

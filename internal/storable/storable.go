@@ -35,8 +35,6 @@ const (
 	maxDepth = 128
 	// contentLevel is the level that the store adds: the content is a member of the document.
 	contentLevel = 1
-	// recordLevel is the number of levels that enclose an inbox record member.
-	recordLevel = 2
 	// maxType limits a type name, in bytes.
 	maxType = 128
 )
@@ -92,11 +90,8 @@ func Check(c worker.Commit) error {
 		}
 	}
 
-	if len(c.Outcome) == 0 {
-		return nil
-	}
-	if _, err := fingerprint.Inexact(c.Outcome, maxDepth-recordLevel); err != nil {
-		return HandlerFault("an Outcome that cannot be stored: %s", strings.TrimPrefix(err.Error(), "fingerprint: "))
+	if len(c.Outcome) > 0 && (!json.Valid(c.Outcome) || !utf8.Valid(c.Outcome)) {
+		return HandlerFault("an Outcome that cannot be stored, because it is not one JSON value in UTF-8")
 	}
 
 	return nil

@@ -24,8 +24,10 @@ type Store struct {
 	pool     *pgxpool.Pool
 	location string
 
-	// transactions is a semaphore for the connections that run claimed handlers' statements.
+	// transactions is a semaphore for the connections that run handlers' statements. It applies
+	// once claims is true, which a worker's configuration with claims makes it.
 	transactions chan struct{}
+	claims       atomic.Bool
 	// plainReads is true once the role has turned out to lack the privilege to lock records.
 	plainReads atomic.Bool
 	qualified  sync.Map // statements, by their text with a placeholder for the schema
@@ -124,6 +126,10 @@ func (s *Store) Validate(c worker.Config) error {
 		errs = append(errs, &worker.FieldError{Field: "Claim", Problem: fmt.Sprintf(
 			"claims do not work at the isolation level %s, where renewing one fails the handler's transaction. Use "+
 				"read committed and a partition", s.opts.Isolation)})
+	}
+
+	if len(errs) == 0 && c.Claim.Lease > 0 {
+		s.claims.Store(true)
 	}
 	return errors.Join(errs...)
 }

@@ -28,6 +28,8 @@ type transaction struct {
 	message worker.Commit
 	// deadline is when the run times out.
 	deadline time.Time
+	// limited is true if the run leaves connections in reserve: see [transaction.enter].
+	limited bool
 
 	// inStep is true once the handler has used the transaction in the function of a Once step.
 	inStep atomic.Bool
@@ -47,7 +49,12 @@ type transaction struct {
 
 // Begin implements [worker.TxStore].
 func (s *Store) Begin(ctx context.Context, c worker.Commit) worker.Tx {
-	return &transaction{store: s, message: c, deadline: time.Now().Add(remaining(ctx))}
+	return &transaction{
+		store:    s,
+		message:  c,
+		deadline: time.Now().Add(remaining(ctx)),
+		limited:  c.Claim != nil || s.claims.Load(),
+	}
 }
 
 const (
@@ -342,10 +349,11 @@ func (t *transaction) Close() {
 	}
 }
 
-// enter waits until the handler's statements may use a connection. Only a claimed run needs a second
-// one while it holds the first, so only those leave some in reserve.
+// enter waits until the handler's statements may use a connection. A claimed run needs a second one
+// while it holds the first, so some stay in reserve. Unclaimed runs beside it must leave those too:
+// they may be waiting for its partition.
 func (t *transaction) enter(ctx context.Context) error {
-	if t.message.Claim == nil {
+	if !t.limited {
 		return nil
 	}
 
@@ -359,7 +367,7 @@ func (t *transaction) enter(ctx context.Context) error {
 }
 
 func (t *transaction) leave() {
-	if t.message.Claim != nil {
+	if t.limited {
 		<-t.store.transactions
 	}
 }

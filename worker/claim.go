@@ -20,7 +20,8 @@ const PropertyResubmitCount = "orderworker-resubmit-count"
 
 // ClaimConfig enables claims, for handlers with external effects such as payments. The inbox record
 // is stored as in progress before the handler runs, and completed with its effects. Claims require
-// separate inbox records and cost one more write per message. See also [Once].
+// separate inbox records and cost one more write per message. See also [Once] and
+// [Unclaimed].
 type ClaimConfig struct {
 	// Lease is how long a claim lasts without renewal, in whole seconds by the store's clock. A
 	// crashed worker delays its message by this long. It must be at least three times StoreTimeout.

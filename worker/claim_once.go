@@ -81,6 +81,8 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 	var value T
 	u := runOf(ctx, m)
 	switch {
+	case u.forbidsOnce(ctx):
+		return value, errOnceUnclaimed
 	case u == nil:
 		return fn(ctx)
 	case u.lease == nil:

@@ -19,6 +19,10 @@ type run struct {
 	partition string
 	lease     *lease // nil unless the run holds the claim
 	turn      *turn  // nil unless the run has its partition's turn
+	// callsNothing is true if the run began for an [Unclaimed] handler, and insideUnclaimed counts
+	// the calls of such handlers that have not returned.
+	callsNothing    bool
+	insideUnclaimed atomic.Int32
 	// reconciled holds the steps as far as they are known, while a reconciler is asked.
 	reconciled atomic.Pointer[steps.Ledger]
 	// inherited holds documents as the previous run in this partition committed them.

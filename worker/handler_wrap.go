@@ -6,7 +6,7 @@ import (
 )
 
 // Wrap returns a handler that calls outer, which is middleware around inner. Unlike outer alone, it
-// keeps inner's [Reconciler], Validate method and routing visible to the worker.
+// keeps inner's [Reconciler], Validate method, routing and [Unclaimed] visible to the worker.
 //
 // A handler type can achieve the same with a method
 //
@@ -47,15 +47,24 @@ func validateHandler(h Handler) error {
 	return nil
 }
 
-// inspect follows a message through wrappers and routers without handling it. It returns the route
-// and the outermost reconciler, if any.
-func inspect(h Handler, m Message) (path route, reconciler Reconciler) {
+// An inspection is what lies on a message's way to its handler.
+type inspection struct {
+	path       route
+	reconciler Reconciler // the outermost, or nil
+	unclaimed  bool
+}
+
+// inspect follows a message through wrappers and routers without handling it.
+func inspect(h Handler, m Message) (found inspection) {
 	// A TypeSource that panics does so again in the run, where it is reported.
 	defer func() { _ = recover() }()
 
 	for h != nil {
-		if reconciler == nil {
-			reconciler, _ = h.(Reconciler)
+		if found.reconciler == nil {
+			found.reconciler, _ = h.(Reconciler)
+		}
+		if _, ok := h.(*unclaimedHandler); ok {
+			found.unclaimed = true
 		}
 
 		router, ok := h.(*Router)
@@ -65,8 +74,8 @@ func inspect(h Handler, m Message) (path route, reconciler Reconciler) {
 		}
 
 		choice, next := router.choose(m)
-		path = append(path, choice)
+		found.path = append(found.path, choice)
 		h = next
 	}
-	return path, reconciler
+	return found
 }

@@ -47,6 +47,7 @@ func (p *Pipeline) ResolveStep(
 	}
 
 	t.lookedUp()
+	t.inheritClaim()
 	expired := preview.Outcome.Existing
 	recorded := expired.history().Steps
 	concerned := func(s steps.Step) bool { return s.Pending() && (step == "" || s.Name == step) }
@@ -109,7 +110,7 @@ func (t *transaction) resumeSteps(
 		history.Steps[i].Result = supplied
 	}
 
-	resumes := !history.InDoubt() && t.pipeline.claimsOn()
+	resumes := !history.InDoubt() && t.needsClaim()
 	if resumes && !t.stranded {
 		t.beginClaim(t.claimAfter(*expired.Claim), history)
 		return t.process(ctx)

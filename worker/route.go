@@ -122,11 +122,14 @@ func (r *Router) Handle(ctx context.Context, m Message) (Effects, error) {
 // a reconciler, middleware has hidden the router from the worker, so it is consulted here.
 func callRoute(ctx context.Context, h Handler, m Message) (Effects, error) {
 	u := runOf(ctx, m)
+	if u.escapesTo(h, m) {
+		return Effects{}, errRerouted
+	}
 	if !m.Claim.Previous || u == nil || u.lease == nil {
 		return h.Handle(ctx, m)
 	}
 
-	if _, reconciler := inspect(h, m); reconciler != nil {
+	if reconciler := inspect(h, m).reconciler; reconciler != nil {
 		effects, err := consult(ctx, reconciler, m, u.lease.ledger.State().Steps)
 		resume, resumes := errors.AsType[*resumeError](err)
 		if !resumes {

@@ -36,6 +36,10 @@ type transaction struct {
 	stranded bool
 	path     route
 	route    string // the names in path, joined by slashes
+	// callsNothing is true if the handler is [Unclaimed]. inheritsClaim is true if the message is
+	// claimed even so, because its key already was.
+	callsNothing  bool
+	inheritsClaim bool
 	// deadLettered is true if the message is in the dead-letter queue or about to be moved there.
 	deadLettered bool
 	// recheck is true if the next pass must find out whether another delivery has committed.
@@ -103,13 +107,33 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 
 	t.commit.EmbeddedRecords = p.manifest.view.Load().embeddedRecords
 
-	path, _ := inspect(h, message)
-	t.setRoute(path)
+	found := inspect(h, message)
+	t.setRoute(found.path)
+	t.callsNothing = found.unclaimed
 }
 
 // pass takes an admitted message from its stage to a result, and stores that.
 func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 	runs := t.runs
+	res := t.lookAndTry(ctx, g)
+
+	if t.missedClaim(res) {
+		t.inheritClaim()
+		if t.stage.prepared() {
+			t.withdrawCommit()
+		}
+		res = t.lookAndTry(ctx, g)
+	}
+
+	res = t.readReplay(ctx, g, res)
+	if t.runs == runs { // without a new run, the last failure is still the best explanation
+		res = res.after(&t.result)
+	}
+	t.result = *res
+}
+
+// lookAndTry looks up the inbox record if necessary, and tries to commit. The result is not nil.
+func (t *transaction) lookAndTry(ctx context.Context, g consumer.Gate) *result {
 	res := t.lookFirst(ctx, g)
 
 	for n := 1; res == nil; n++ {
@@ -118,12 +142,7 @@ func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 			res = nil
 		}
 	}
-
-	res = t.readReplay(ctx, g, res)
-	if t.runs == runs { // without a new run, the last failure is still the best explanation
-		res = res.after(&t.result)
-	}
-	t.result = *res
+	return res
 }
 
 // interrupt stores why there is no next pass.

@@ -14,10 +14,10 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// claim acquires the message's claim, if claims are on. Without a result, either the handler can
+// claim acquires the message's claim, if it needs one. Without a result, either the handler can
 // run or a [Reconciler] has prepared the commit.
 func (t *transaction) claim(ctx context.Context, g consumer.Gate) *result {
-	if !t.pipeline.claimsOn() {
+	if !t.needsClaim() {
 		return nil
 	}
 
@@ -159,7 +159,7 @@ func (t *transaction) retriedByOperator() bool {
 
 // reconciler returns the reconciler for the message, or nil.
 func (t *transaction) reconciler() Reconciler {
-	if _, reconciler := inspect(t.handler, t.message); reconciler != nil {
+	if reconciler := inspect(t.handler, t.message).reconciler; reconciler != nil {
 		return reconciler
 	}
 	return t.pipeline.config.Claim.Reconciler

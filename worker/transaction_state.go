@@ -95,7 +95,7 @@ func (t *transaction) beginClaim(claim ClaimRecord, history steps.History) {
 	t.advance("beginClaim")
 	t.run = nil
 	t.newAttempt()
-	t.lease = newLease(t.pipeline.leases, t.commit, claim, history)
+	t.lease = newLease(t.leaseConfig(), t.commit, claim, history)
 }
 
 // claimStored records that the store has accepted the claim.
@@ -113,6 +113,8 @@ func (t *transaction) beginRun(pending []Read) *run {
 		lease:     t.lease,
 		turn:      t.turn,
 		pending:   pending,
+
+		callsNothing: t.callsNothing,
 	}
 	if t.turn != nil {
 		t.run.inherited = t.turn.Inherited()

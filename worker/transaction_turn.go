@@ -19,6 +19,7 @@ type (
 )
 
 // joinQueue returns the message's place in its partition, or nil if it need not wait for a turn.
+// With claims, an [Unclaimed] message waits too, or its commit could leave a claimed run in doubt.
 func (t *transaction) joinQueue() *turn {
 	p, partition := t.pipeline, t.commit.PartitionKey()
 	if t.turn != nil || partition == t.commit.DocumentID || !p.claimsOn() && !p.turns.HasReaders() {
@@ -75,6 +76,7 @@ func (t *transaction) endTurn(res *result) {
 }
 
 // footprint summarises the run that led to res, or returns nil if it says nothing about contention.
+// It is written for the next run, which may be claimed even if this one was not.
 func (t *transaction) footprint(res *result) *turns.Footprint[Read] {
 	claims := t.pipeline.claimsOn()
 	if t.run == nil || claims && res.cause == CauseIgnored {

@@ -66,7 +66,7 @@ func (c *checker) checkLiveness() {
 			ready = max(ready, calm, t.failure().end())
 			bound = recoveryBound
 		}
-		if (c.faulty() || t.failure().temporary()) && !c.alwaysClaims() && len(t.commits) == 0 {
+		if (c.faulty() || t.failure().temporary()) && !c.alwaysClaimed(t) && len(t.commits) == 0 {
 			bound += time.Minute // as a redelivery, it waits for a write that may still land
 		}
 		if t.failure().temporary() && (c.focus == rollback || c.migration != noMigration) {

@@ -55,7 +55,7 @@ func (c *checker) checkAcceptedRequest(t trace) {
 // late write of one of the client's earlier attempts. Without claims, a replica knows only its own.
 func (c *checker) checkDeclinedRequest(t trace) {
 	for m := t.message; m != nil; m = m.retries {
-		known := c.alwaysClaims() || m.servedBy == t.servedBy
+		known := c.alwaysClaimed(t) || m.servedBy == t.servedBy
 		if known && c.traces[m.number-1].committed.commits {
 			c.report("declined although committed", "%v is %s, but %v is applied", t.message, t.outcome, m)
 		}

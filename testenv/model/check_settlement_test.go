@@ -123,6 +123,10 @@ func (c *checker) inDoubt(t trace) bool {
 	needsOperator := c.doubtNeedsOperator(t)
 
 	return c.claims && !c.reconcilesSteps && slices.ContainsFunc(copies, func(t trace) bool {
+		if c.neverClaimed(c.routes[t.route]) {
+			return false
+		}
+
 		unfinished := interrupted || t.Failure.leavesDoubt() || !c.healthy(t)
 		expiredAfterRun := t.outcome == ttlExpired && !c.rerunnable(t)
 		return needsOperator && unfinished || c.mayLoseRace(t) || c.lostResult(t) || expiredAfterRun
@@ -174,7 +178,7 @@ func (c *checker) behindClaim(t trace) bool {
 func (c *checker) rerunnable(t trace) bool {
 	r := c.routes[t.route]
 
-	return c.onceOnly || r.call == reconciledCall || r.alwaysRecordsStep()
+	return c.onceOnly || c.neverClaimed(r) || r.call == reconciledCall || r.alwaysRecordsStep()
 }
 
 // mayLoseRace reports whether a claimed handler that cannot be rerun may have read a document that

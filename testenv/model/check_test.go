@@ -66,6 +66,7 @@ func check(s *scenario, o observation) []violation {
 	c.checkReplies()
 	c.checkUnprotectedReads()
 	c.checkRepeatedCalls()
+	c.checkUnclaimed()
 	c.checkIdempotencyKeys()
 	c.checkRecordedCalls()
 	c.checkSkippedSteps()

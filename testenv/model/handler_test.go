@@ -30,6 +30,14 @@ func (r *replica) handler() worker.Handler {
 func subject(route int) string { return fmt.Sprint("route", route) }
 
 func (r *replica) routeHandler(i int) worker.Handler {
+	if r.marks && r.world.routes[i].unclaimed {
+		return worker.Unclaimed(r.plainHandler(i))
+	}
+
+	return r.plainHandler(i)
+}
+
+func (r *replica) plainHandler(i int) worker.Handler {
 	h := generated{r, r.world.routes[i]}
 	switch {
 	case r.world.reconcilesSteps:

@@ -41,6 +41,8 @@ type route struct {
 	limit     stepLimit
 	// compensates is true if a run that leaves out a step asks whether an earlier run made it.
 	compensates bool
+	// unclaimed is true if replicas may put it inside worker.Unclaimed.
+	unclaimed bool
 	// ownPartition is true if the container is partitioned on /id, so the view has no records.
 	ownPartition bool
 }
@@ -193,6 +195,9 @@ func (r route) String() string {
 	}
 	if r.compensates {
 		text += ", compensates"
+	}
+	if r.unclaimed {
+		text += ", Unclaimed"
 	}
 	for _, rule := range r.rules {
 		text += fmt.Sprintf("\n      %s: %v", rule.when, rule.then)

@@ -50,7 +50,7 @@ type replica struct {
 }
 
 // optIns are the features in which replicas may differ.
-type optIns struct{ lookFirst, groupCommit, deferral, claims, inboxRecords, receiveAhead bool }
+type optIns struct{ lookFirst, groupCommit, deferral, claims, inboxRecords, receiveAhead, marks bool }
 
 // newReplica returns a process that runs nothing yet. The caller holds fleetMu.
 func (w *world) newReplica() *replica {
@@ -70,6 +70,7 @@ func (w *world) newReplica() *replica {
 			claims:       w.claims && (!w.claimsRollOut || enabled(true)),
 			inboxRecords: !embeds || w.mixedOptIns && !w.mixedRecords && d.percent(50),
 			receiveAhead: d.percent(85),
+			marks:        w.unclaimed == markedEverywhere || w.unclaimed == markedInSome && d.percent(50),
 		},
 		killed:   make(chan struct{}),
 		exited:   make(chan struct{}),

@@ -40,6 +40,7 @@ type features struct {
 	lateWrites               int  // percentage of writes that arrive after their connection has broken
 	mixedOptIns              bool // each replica has some of lookFirst, deferral and groupCommit
 	claimsRollOut            bool // and only some have claims
+	unclaimed                marking
 	backlog                  bool // the queue begins with many messages that are scheduled for much later
 	embedded                 bool // inbox records are in the first document; with mixedOptIns, in some replicas
 	mixedRecords             bool // in every replica, and some actions are WithoutRecord
@@ -165,6 +166,7 @@ func generate(seed uint64) *scenario {
 	d.applyShortOverlap(s)
 	d.applyLifetimes(s)
 	d.applyRush(s)
+	d.applyUnclaimed(s)
 
 	return s
 }

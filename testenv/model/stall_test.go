@@ -82,7 +82,7 @@ func (c *checker) stalledUntil(t trace) time.Duration {
 // then handles one message per partition at a time.
 func (c *checker) readsWithoutOnce() bool {
 	return c.claims && !c.onceOnly && slices.ContainsFunc(c.routes, func(r route) bool {
-		return len(r.reads) > 0 && !r.alwaysRecordsStep()
+		return len(r.reads) > 0 && !r.alwaysRecordsStep() && !c.neverClaimed(r)
 	})
 }
 

@@ -153,8 +153,8 @@ func (w *world) mayNeedOperator(m *message) bool {
 		}
 	}
 
-	// With OnceOnly, a handler without a call has nothing to be in doubt about.
-	if w.onceOnly && m.call == noCall {
+	// With OnceOnly or Unclaimed, a handler without a call has nothing to be in doubt about.
+	if (w.onceOnly || w.unclaimed == 100) && m.call == noCall {
 		return false
 	}
 	if !w.intervene { // a takeover needs no operator, unless it ends without a commit

@@ -3,6 +3,7 @@ package txmodel_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"time"
@@ -28,6 +29,7 @@ type replica struct {
 	world *world
 	name  string
 	store *store
+	marks bool // some messages as Unclaimed
 
 	stop   context.CancelFunc
 	exited chan struct{}
@@ -41,6 +43,7 @@ func (w *world) newReplica() *replica {
 		world:  w,
 		name:   fmt.Sprint("w", w.started.Add(1)),
 		store:  newStore(w.db, &w.weather, w.report),
+		marks:  rand.N(100) < w.unclaimed,
 		exited: make(chan struct{}),
 	}
 }
@@ -79,10 +82,18 @@ func (w *world) startReplica() *replica {
 }
 
 func (r *replica) handler() worker.Handler {
+	var h worker.Handler = handler{r}
 	if r.world.reconciles {
-		return reconciling{handler{r}}
+		h = reconciling{handler{r}}
 	}
-	return handler{r}
+	if !r.marks {
+		return h
+	}
+
+	calls := func(m worker.Message) string {
+		return fmt.Sprint(r.world.messages[m.ApplicationProperties["number"].(int64)-1].call != noCall)
+	}
+	return worker.Route(calls, map[string]worker.Handler{"true": h, "false": worker.Unclaimed(h)}, worker.RejectUnknown)
 }
 
 func (r *replica) config() worker.Config {

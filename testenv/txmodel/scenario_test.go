@@ -34,6 +34,8 @@ type features struct {
 	partition                     string
 	migration                     migration
 	faults                        faultRates
+	// unclaimed is the percentage of replicas that declare messages without a call as Unclaimed.
+	unclaimed int
 }
 
 // A migration changes where inbox records are, in the middle of the traffic.
@@ -172,6 +174,9 @@ func generate(seed uint64) *scenario {
 	}
 	if s.migration != "" {
 		s.incidents = append(s.incidents, incident{at: when(), kind: migrate})
+	}
+	if s.claims {
+		s.unclaimed = oneOf(d, 0, 0, 50, 100)
 	}
 
 	return s

@@ -22,15 +22,33 @@ func main() {
 	app.Main(app.Program{
 		Name:    "refund",
 		Summary: "Charge for orders, and refund those that are cancelled meanwhile",
-		Handler: payments{provider: os.Getenv("PROVIDER_URL")},
+		Handler: routes(os.Getenv("PROVIDER_URL")),
 		Changes: true,
 		Claim:   claim,
 	})
 }
 
+func routes(provider string) worker.Handler {
+	return worker.Route(worker.BySubject, map[string]worker.Handler{
+		"Pay":    payments{provider},
+		"Cancel": worker.Unclaimed(worker.HandlerFunc(cancel)),
+	}, worker.RejectUnknown)
+}
+
 type order struct {
 	Status string `json:"status,omitempty"`
 	Charge string `json:"charge,omitempty"`
+}
+
+// cancel cancels an open order. It calls no other system, so it needs no claim.
+func cancel(ctx context.Context, m worker.Message) (worker.Effects, error) {
+	o, err := worker.Load[order](ctx, m, m.Partition)
+	if err != nil || o.Value.Status != "Open" {
+		return worker.Ignore("NotOpen"), err
+	}
+
+	o.Value.Status = "Cancelled"
+	return worker.Apply(o.Save()), nil
 }
 
 type payments struct{ provider string }

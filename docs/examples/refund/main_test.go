@@ -13,8 +13,8 @@ import (
 	"github.com/orderworker/orderworker/worker/handlertest"
 )
 
-// pay handles a payment for an order with the given status. during runs within the charge.
-func pay(t *testing.T, status string, during func(*handlertest.Scenario)) *handlertest.Result {
+// when handles a message for an order with the given status. during runs within a charge.
+func when(t *testing.T, subject, status string, during func(*handlertest.Scenario)) *handlertest.Result {
 	var s *handlertest.Scenario
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		during(s)
@@ -26,10 +26,11 @@ func pay(t *testing.T, status string, during func(*handlertest.Scenario)) *handl
 		Admission: admission.Config{Partition: admission.MustParsePartitionSource("property:orderId")},
 		Outbox:    worker.OutboxConfig{Destinations: []string{"payments"}},
 		Claim:     claim,
-	}, payments{provider: provider.URL})
+	}, routes(provider.URL))
 
 	return s.Given(stored(status)).WhenMessage(azservicebus.ReceivedMessage{
-		MessageID:             "pay-7",
+		MessageID:             "m-7",
+		Subject:               &subject,
 		Body:                  []byte(`{}`),
 		ApplicationProperties: map[string]any{"orderId": "7"},
 	})
@@ -38,17 +39,21 @@ func pay(t *testing.T, status string, during func(*handlertest.Scenario)) *handl
 func stored(status string) string { return fmt.Sprintf(`{"id":"7","pk":"7","status":%q}`, status) }
 
 func TestPayments_ChargeOpenOrder(t *testing.T) {
-	pay(t, "Open", func(*handlertest.Scenario) {}).
+	when(t, "Pay", "Open", func(*handlertest.Scenario) {}).
 		ThenCommitted().
 		ThenDocument("7", `{"status":"Paid","charge":"ch_1"}`)
 }
 
 func TestPayments_IgnoreCancelledOrder(t *testing.T) {
-	pay(t, "Cancelled", func(*handlertest.Scenario) { t.Error("the card was charged") }).ThenIgnored("NotOpen")
+	when(t, "Pay", "Cancelled", func(*handlertest.Scenario) { t.Error("the card was charged") }).ThenIgnored("NotOpen")
 }
 
 func TestPayments_RefundOrderCancelledDuringCharge(t *testing.T) {
-	pay(t, "Open", func(s *handlertest.Scenario) { s.Given(stored("Cancelled")) }).
+	when(t, "Pay", "Open", func(s *handlertest.Scenario) { s.Given(stored("Cancelled")) }).
 		ThenCommitted().
 		ThenSent("payments", `{"charge":"ch_1"}`)
+}
+
+func TestCancel_CancelsOpenOrder(t *testing.T) {
+	when(t, "Cancel", "Open", nil).ThenCommitted().ThenDocument("7", `{"status":"Cancelled"}`)
 }

@@ -1,0 +1,89 @@
+package deadletter
+
+import (
+	"errors"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/orderworker/orderworker/worker/identity"
+)
+
+// This file reads IDs in the forms in which the product prints them.
+
+// A DerivedID is the ID of something that a commit has named: a further document, its inbox record
+// or outbox, an outgoing message, or an idempotency key.
+type DerivedID struct {
+	// DocumentID identifies the message that was committed.
+	DocumentID string
+	// Partition is empty unless the ID is scoped to one.
+	Partition string
+	Name      string
+}
+
+// ParseDerivedID is the inverse of [identity.PartDocumentID] and [identity.OutgoingMessageID], for
+// any scope. ok is false for a digest, a UUID and any other text.
+func ParseDerivedID(id string) (d DerivedID, ok bool) {
+	// A tilde in a key, partition or name is escaped, so these tags cannot occur by accident.
+	scope, name, ok := strings.Cut(id, "~part.")
+	if !ok {
+		return DerivedID{}, false
+	}
+	scope, attempt, byAttempt := strings.Cut(scope, "~by.")
+	documentID, partition, _ := strings.Cut(scope, "~in.")
+
+	d = DerivedID{DocumentID: documentID, Partition: unescapeID(partition), Name: unescapeID(name)}
+	again := identity.Scope(d.DocumentID, d.Partition)
+	if byAttempt {
+		again = identity.AttemptScope(again, unescapeID(attempt))
+	}
+
+	if !isDocumentID(documentID) || d.Name == "" || identity.PartDocumentID(again, d.Name) != id {
+		return DerivedID{}, false
+	}
+	return d, true
+}
+
+// unescapeID returns "" for an invalid escape.
+func unescapeID(text string) string {
+	text, _ = url.PathUnescape(strings.ReplaceAll(text, "~", "%"))
+	return text
+}
+
+// isDocumentID reports whether id is the document ID of some key.
+func isDocumentID(id string) bool {
+	_, err := identity.ParseDocumentID(id)
+	return id != "" && (err == nil || errors.Is(err, identity.ErrDigest))
+}
+
+// parseKey is the inverse of [identity.Key.String].
+func parseKey(text string) (key identity.Key, ok bool) {
+	key.Kind = identity.String
+
+	first, rest := cutWord(text)
+	if inner, typed := strings.CutPrefix(rest, "("); typed {
+		key.Kind = identity.Kind(first)
+		first, rest = cutWord(inner)
+		if value, sourced := strings.CutPrefix(rest, " "); sourced {
+			key.Source = first
+			first, rest = cutWord(value)
+		}
+		rest = strings.TrimPrefix(rest, ")")
+	}
+
+	key.Value = first
+	key.Consumer, _ = cutWord(strings.TrimPrefix(rest, " for "))
+	return key, key.String() == text && key.Validate() == nil
+}
+
+// cutWord splits off a quoted string, or else the text up to a space or parenthesis.
+func cutWord(text string) (word, rest string) {
+	if quoted, err := strconv.QuotedPrefix(text); err == nil {
+		word, _ = strconv.Unquote(quoted) // QuotedPrefix has validated it
+		return word, text[len(quoted):]
+	}
+	if end := strings.IndexAny(text, " ()"); end >= 0 {
+		return text[:end], text[end:]
+	}
+	return text, ""
+}

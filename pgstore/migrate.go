@@ -75,18 +75,23 @@ func MigrationSQL(schema string, from int) (string, error) {
 	return inSchema(schema, text.String()), nil
 }
 
-// Migrate creates or upgrades the store's schema, and returns its version before and after. Each
-// version is one transaction. Several processes may call it at once, and workers may keep running.
+// Migrate creates or upgrades the store's schema, and returns its version before and after. A new
+// schema is one transaction, and so is each upgrade. Several processes may call it at once, and
+// workers may keep running: an index is built beforehand, without blocking their commits.
 func (s *Store) Migrate(ctx context.Context) (from, to int, err error) {
-	from, err = s.migrateOnce(ctx)
+	from, err = s.migrateOnce(ctx, 0)
 	for to = from; err == nil && to < len(migrations()); {
-		to, err = s.migrateOnce(ctx)
+		if err := s.buildIndexes(ctx, to+1); err != nil {
+			return from, to, err
+		}
+		to, err = s.migrateOnce(ctx, to+1)
 	}
 	return from, to, err
 }
 
-// migrateOnce applies the next version, if there is one, and returns the version that it found.
-func (s *Store) migrateOnce(ctx context.Context) (found int, err error) {
+// migrateOnce creates a new schema, or applies the next version if that is the one whose indexes are
+// built. It returns the version that it found.
+func (s *Store) migrateOnce(ctx context.Context, indexed int) (found int, err error) {
 	var encoding string
 	err = s.call(ctx, func(c conn) error {
 		return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
@@ -103,12 +108,16 @@ func (s *Store) migrateOnce(ctx context.Context) (found int, err error) {
 			if err == nil && hasVersions {
 				err = tx.QueryRow(ctx, s.qualify(selectVersion)).Scan(&found)
 			}
-			if err != nil || encoding != "UTF8" || found >= len(migrations()) {
+			if err != nil || encoding != "UTF8" || found > 0 && found+1 != indexed {
 				return err
 			}
 
-			// Even with IF NOT EXISTS, creating a schema needs a privilege that its owner may lack.
 			statements := migration(found + 1)
+			for version := 2; found == 0 && version <= len(migrations()); version++ {
+				statements += migration(version)
+			}
+
+			// Even with IF NOT EXISTS, creating a schema needs a privilege that its owner may lack.
 			if !hasSchema {
 				statements = createSchema + statements
 			}

@@ -18,6 +18,10 @@ import (
 // handler that calls Once holds one connection while it needs another.
 const maxReserved = 4
 
+// neededVersion is the oldest schema on which a worker runs. Later versions serve only operators, so
+// a deployment need not wait for their indexes.
+const neededVersion = 1
+
 // A Store is a [worker.Store] in one schema of a PostgreSQL database. It is safe for concurrent use.
 type Store struct {
 	opts     Options // with defaults
@@ -108,9 +112,9 @@ func (s *Store) Ready(ctx context.Context) error {
 	})
 
 	// Migrations only add, so a newer schema serves an older release.
-	if needed := len(migrations()); err == nil && version < needed {
+	if err == nil && version < neededVersion {
 		return &worker.MisconfiguredError{Fix: fixMigrate, Cause: fmt.Errorf(
-			"pgstore: schema %s has version %d, and this release needs %d", s.opts.Schema, version, needed)}
+			"pgstore: schema %s has version %d, and this release needs %d", s.opts.Schema, version, neededVersion)}
 	}
 	return err
 }

@@ -30,7 +30,7 @@ func TestMigrate_PrintsWhatItWouldRun(t *testing.T) {
 	require.NotContains(t, startAt(t, roleURL).ok("check"), "fault")
 
 	_, sql = offline(t, billing(), nil, "migrate", "--print", "--from", "1")
-	require.NotContains(t, sql, "inbox (")
+	require.NotContains(t, sql, "CREATE TABLE")
 }
 
 func TestMigrate_RejectsBadUsage(t *testing.T) {

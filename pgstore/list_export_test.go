@@ -1,0 +1,3 @@
+package pgstore
+
+var ListStatements = []string{selectOldestFirst, selectNewestFirst}

@@ -16,15 +16,40 @@ import (
 // maxSeedDocument leaves room for indentation around the 2 MB that Cosmos DB stores.
 const maxSeedDocument = 16 << 20
 
-// seed stores the documents named by a --seed value, which is [DATABASE/NAME=]FILE.
-func seed(account *cosmosdb.Account, containers []container, value string, warnings io.Writer) error {
-	target, name := containers[0], value
+// seedAll loads the --seed values. It skips containers with restored documents, where a seed would
+// undo changes and deletions.
+func seedAll(account *cosmosdb.Account, containers []container, values []string, warnings io.Writer) error {
+	restored := map[string]bool{}
+	for _, c := range containers {
+		restored[c.path()] = account.Count(c.database, c.ID) > 0
+	}
+
+	for _, value := range values {
+		target, name := seedTarget(containers, value)
+		if restored[target.path()] {
+			fmt.Fprintf(warnings, "devenv: --seed %s is skipped: %s has documents from --state\n", value, target.path())
+			continue
+		}
+		if err := seed(account, target, name, warnings); err != nil {
+			return fmt.Errorf("--seed %s: %w", value, err)
+		}
+	}
+	return nil
+}
+
+// seedTarget parses a --seed value, which is [DATABASE/NAME=]FILE.
+func seedTarget(containers []container, value string) (target container, name string) {
+	target, name = containers[0], value
 	for _, c := range containers {
 		if rest, ok := strings.CutPrefix(value, c.path()+"="); ok {
 			target, name = c, rest
 		}
 	}
+	return target, name
+}
 
+// seed stores the documents of the named file.
+func seed(account *cosmosdb.Account, target container, name string, warnings io.Writer) error {
 	f, err := os.Open(name)
 	if err != nil && strings.Contains(name, "=") {
 		return errors.New("no such file, and no --container with the name before the =")

@@ -47,6 +47,7 @@ type serveOptions struct {
 	lock        time.Duration
 	deliveries  int
 	historyFile string
+	stateFile   string
 	store       store
 	sqlFiles    []string
 }
@@ -56,6 +57,7 @@ func (o *serveOptions) bind(f *pflag.FlagSet) {
 		"listen address; the keys are public, so anyone who can reach it has full access")
 	f.IntVar(&o.portOffset, "port-offset", 0, fmt.Sprintf("add 0 to %d to the ports 5672, 5300 and 8081", maxOffset))
 	f.StringVar(&o.historyFile, "history", "", "write all operations to this `FILE` on exit, as JSON Lines")
+	f.StringVar(&o.stateFile, "state", "", "keep messages and documents in this `FILE`, and restore them from it")
 
 	f.StringVar(&o.config, "config", "", "read queues and topics from this Config.json `FILE` of the official emulator")
 	f.StringSliceVar(&o.queues, "add-queue", nil, "declare a queue as `NAME[+sessions]`; repeatable")
@@ -87,8 +89,11 @@ By default there is a queue named orders, and a container orders/orders with par
 use the real protocols on the ports of Microsoft's emulators, without TLS. Unsupported requests fail with an
 error and are reported here. docs/emulators.md lists the tested SDKs and the differences from Azure.
 
+With --state, messages and documents survive a restart. Otherwise they are kept only in memory.
+
 With --store postgres, a real PostgreSQL server on a free loopback port takes the place of Cosmos DB.`,
 		Example: `  devenv --config Config.json
+  devenv --state devenv.state
   devenv --topic order-events:billing,shipping+sessions
   devenv --container shop/orders:/tenant,/customerId:ttl=720h --seed orders.json
   devenv --store postgres --sql schema.sql --add-queue orders,invoices`,
@@ -96,6 +101,9 @@ With --store postgres, a real PostgreSQL server on a free loopback port takes th
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := o.store.rejectFlags(c.Flags(), []string{"container", "seed"}, []string{"sql"}); err != nil {
 				return err
+			}
+			if err := o.checkState(c.Flags()); err != nil {
+				return &usageError{err}
 			}
 
 			addresses, err := o.addresses()
@@ -110,17 +118,51 @@ With --store postgres, a real PostgreSQL server on a free loopback port takes th
 	return c
 }
 
+// checkState rejects flags that contradict --state.
+func (o serveOptions) checkState(f *pflag.FlagSet) error {
+	switch {
+	case !f.Changed("state"):
+		return nil
+	case o.stateFile == "":
+		return errors.New("--state needs a file name")
+	case o.store == storePostgres:
+		return errors.New("--state does not apply to --store postgres, whose database is removed on exit: " +
+			"the saved queues would not match it. Remove one of the two flags")
+	case o.historyFile != "" && sameFile(o.historyFile, o.stateFile):
+		return errors.New("--history would overwrite the file of --state. Name two different files")
+	}
+	return nil
+}
+
 // serve runs the environment on the addresses until ctx is done.
 func serve(ctx context.Context, o serveOptions, addresses testenv.Addresses, sys system) (err error) {
-	env, err := o.environment(sys.stderr)
+	var state *stateFile
+	if o.stateFile != "" {
+		if state, err = openState(o.stateFile); err != nil {
+			return &usageError{err}
+		}
+		defer func() { err = errors.Join(err, state.close()) }()
+	}
+
+	env, err := o.environment(state, sys.stderr)
 	if err != nil {
 		return &usageError{err}
 	}
-	defer func() { err = errors.Join(err, env.Close(), saveHistory(env.History, o.historyFile)) }()
+
+	stopSaving := func() error { return nil }
+	defer func() { err = errors.Join(err, env.Close(), stopSaving(), saveHistory(env.History, o.historyFile)) }()
 
 	at, err := env.Serve(ctx, addresses)
 	if err != nil {
 		return withFix(err)
+	}
+
+	if state != nil { // only now, so that a start that fails leaves the file as it was
+		stop, err := state.keep(env, sys.stderr)
+		if err != nil {
+			return err
+		}
+		stopSaving = stop
 	}
 
 	if o.store == storePostgres {
@@ -155,8 +197,9 @@ func (o serveOptions) addresses() (testenv.Addresses, error) {
 	return addresses, nil
 }
 
-// environment creates and seeds the emulators. Warnings and unsupported requests go to stderr.
-func (o serveOptions) environment(stderr io.Writer) (*testenv.Env, error) {
+// environment creates, restores and seeds the emulators. state may be nil. Warnings and unsupported
+// requests go to stderr.
+func (o serveOptions) environment(state *stateFile, stderr io.Writer) (*testenv.Env, error) {
 	entities, entitiesErr := o.entities(stderr)
 	containers, containersErr := o.declaredContainers()
 	if err := errors.Join(entitiesErr, containersErr); err != nil {
@@ -180,14 +223,14 @@ func (o serveOptions) environment(stderr io.Writer) (*testenv.Env, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.prepare(env, containers, stderr); err != nil {
+	if err := o.prepare(env, containers, state, stderr); err != nil {
 		return nil, errors.Join(err, env.Close())
 	}
 	return env, nil
 }
 
-// prepare checks the worker's queue, creates the further containers and loads the seed files.
-func (o serveOptions) prepare(env *testenv.Env, containers []container, stderr io.Writer) error {
+// prepare checks the worker's queue, creates the further containers and loads the files.
+func (o serveOptions) prepare(env *testenv.Env, containers []container, state *stateFile, stderr io.Writer) error {
 	if d := env.Queue.LockDuration; d < minLock || d > maxLock {
 		return fmt.Errorf("%s: Azure does not support a lock duration of %v. Use a --lock-duration from 5s to 5m",
 			env.Queue.Name, d)
@@ -199,12 +242,12 @@ func (o serveOptions) prepare(env *testenv.Env, containers []container, stderr i
 		}
 	}
 
-	for _, value := range o.seeds {
-		if err := seed(env.Account, containers, value, stderr); err != nil {
-			return fmt.Errorf("--seed %s: %w", value, err)
+	if state != nil {
+		if err := state.restore(env); err != nil {
+			return err
 		}
 	}
-	return nil
+	return seedAll(env.Account, containers, o.seeds, stderr)
 }
 
 // withFix adds a hint to a port-in-use error.

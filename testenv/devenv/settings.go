@@ -15,7 +15,12 @@ import (
 
 // printIntro prints the endpoints, the worker settings and example commands.
 func (o serveOptions) printIntro(w io.Writer, env *testenv.Env, at testenv.Addresses) {
-	fmt.Fprintf(w, "The emulators are running. Data is kept in memory until Ctrl-C.\n\n")
+	kept := "in memory until Ctrl-C"
+	if o.stateFile != "" {
+		kept = "in " + o.stateFile + ". Stop with Ctrl-C"
+	}
+
+	fmt.Fprintf(w, "The emulators are running. Data is kept %s.\n\n", kept)
 	fmt.Fprintf(w, "  Service Bus  sb://%s  %s\n", at.AMQP, describeQueue(env.Queue))
 	fmt.Fprintf(w, "  Management   http://%s/health and /queues\n", at.Management)
 	fmt.Fprintf(w, "  Cosmos DB    http://%s  database %s, container %s\n", at.Cosmos, env.Database, env.Container)

@@ -81,6 +81,8 @@ func (d document) record(now time.Time) worker.Record {
 		ReusableKey:    string(req["reusableKey"]) == "true",
 		Erased:         string(req["erased"]) == "true",
 		Route:          valueOf[map[string]string](req["route"]),
+		SessionID:      stringOf(req["sessionId"]),
+		Lineage:        valueOf[worker.Lineage](req["lineage"]),
 		Steps:          decodeSteps(valueOf[[]stepMember](req["steps"])),
 		Parts:          valueOf[[]string](req["parts"]),
 	}

@@ -32,6 +32,8 @@ type requestMember struct {
 	Hash           string                  `json:"hash,omitempty"`
 	Parameters     *fingerprint.Parameters `json:"parameters,omitempty"`
 	Route          map[string]string       `json:"route,omitempty"`
+	SessionID      string                  `json:"sessionId,omitempty"`
+	Lineage        worker.Lineage          `json:"lineage,omitzero"`
 	State          string                  `json:"state,omitempty"`
 	Outcome        json.RawMessage         `json:"outcome,omitempty"`
 	// OutcomeText is the original outcome, if Cosmos DB might return Outcome as other bytes.
@@ -93,6 +95,8 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 	}
 
 	r.Route = c.Route
+	r.SessionID = c.SessionID
+	r.Lineage = lineageOf(c)
 	r.Program = c.Program
 	r.ProgramVersion = c.ProgramVersion
 	r.Hash = c.Fingerprint.Hash

@@ -23,6 +23,8 @@ type manifestGuard struct {
 	place    string // what the location is called
 	view     atomic.Pointer[manifestView]
 	conflict chan error // holds the first mismatch, for watch
+	// founded is true if this process has proposed the source's first generation.
+	founded atomic.Bool
 
 	turn       chan struct{} // a cancellable mutex for the fields below
 	log        manifest.Log
@@ -109,6 +111,9 @@ func (g *manifestGuard) reconcile(log manifest.Log, write bool) (*manifest.Gener
 	}
 	if write && (len(history) == 0 || !next.Equivalent(history.Last())) {
 		g.first = g.first || len(history) == 0
+		if len(history) == 0 {
+			g.founded.Store(true)
+		}
 		return &next, nil
 	}
 
@@ -164,13 +169,19 @@ func checkReservation(log manifest.Log, next manifest.Generation) error {
 
 // watch returns the first conflict with the manifest, or nil when ctx ends.
 func (g *manifestGuard) watch(ctx context.Context) error {
-	for {
+	// Sources that start together register in any order, and a sender needs to know its receivers.
+	wait := manifestMaxAge
+	if g.founded.Load() && len(g.config.Outbox.Destinations) > 0 {
+		wait = time.Second
+	}
+
+	for ; ; wait = manifestMaxAge {
 		select {
 		case <-ctx.Done():
 			return nil
 		case err := <-g.conflict:
 			return err
-		case <-time.After(manifestMaxAge):
+		case <-time.After(wait):
 			_ = g.sync(ctx, false, 0) // conflicts arrive above, and the circuit breaker reports outages
 		}
 	}

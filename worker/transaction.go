@@ -106,6 +106,7 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	}
 
 	t.commit.EmbeddedRecords = p.manifest.view.Load().embeddedRecords
+	t.describeOrigin(m)
 
 	found := inspect(h, message)
 	t.setRoute(found.path)

@@ -134,6 +134,7 @@ func (t *transaction) prepare(effects Effects, messages []Sending) {
 	c.Replay = effects.replay
 	c.Outcome = effects.Outcome
 	c.Ignored = effects.ignored
+	t.describeSent(effects.Messages)
 
 	omit := effects.withoutRecord && t.lease == nil && !effects.resolved
 	c.WithoutRecord = omit && effects.repeatable() && !t.run.observed().stateful

@@ -10,6 +10,8 @@ import (
 // checkOutgoing checks that exactly the committed messages arrive, in session order and not before
 // they are due. Each commit has one MessageId of its own.
 func (c *checker) checkOutgoing() {
+	c.checkSentLists()
+
 	ids := map[int64]string{}
 	senders := map[string]int64{}
 	latest := map[string]int64{}
@@ -44,6 +46,33 @@ func (c *checker) checkOutgoing() {
 	for _, t := range c.traces {
 		if t.committed.sends && ids[t.number] == "" && (!c.duplicateDetection || !c.reusesID(t)) {
 			c.report("never arrived", "the event of %v", t.message)
+		}
+	}
+}
+
+// checkSentLists checks that every version and copy of an inbox record lists exactly the messages
+// that its attempt has committed.
+func (c *checker) checkSentLists() {
+	committed := map[string][]sentMessage{} // by attempt
+
+	for _, e := range c.events {
+		if !e.Effect {
+			continue
+		}
+
+		for _, w := range e.Writes {
+			if d := decode(w); d.Type == "outbox" && committed[d.Request.Attempt] == nil {
+				for _, m := range d.Outbox.Messages {
+					committed[d.Request.Attempt] = append(committed[d.Request.Attempt], sentMessage{m.Name, m.MessageID})
+				}
+			}
+		}
+
+		for _, w := range e.Writes {
+			r := decode(w).Request
+			if want := committed[r.Attempt]; r.Part == "" && !slices.Equal(r.Lineage.Sent, want) {
+				c.report("wrong sent list", "event %d lists %v in %s, want %v", e.Seq, r.Lineage.Sent, w.ID, want)
+			}
 		}
 	}
 }

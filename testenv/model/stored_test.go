@@ -22,12 +22,14 @@ type stored struct {
 
 type storedRequest struct {
 	Key            string
+	Attempt        string
 	Part           string
 	State          string
 	SequenceNumber int64
 	EnqueuedAt     time.Time
 	Outcome        *document
 	Steps          []storedStep
+	Lineage        struct{ Sent []sentMessage }
 	Claim          struct {
 		Released bool
 		Steps    []storedStep
@@ -38,6 +40,8 @@ type storedOutbox struct {
 	Unsent   bool
 	Messages []struct{ Name, MessageID, Line string }
 }
+
+type sentMessage struct{ Name, MessageID string }
 
 type storedStep struct{ Name, Result string }
 

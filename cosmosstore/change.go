@@ -59,15 +59,20 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 	}
 
 	members = members.own()
+	order := p.Content
 
 	if read, ok := findRead(c.Reads, p.ID); ok {
-		members.keepRecord(read.Content)
-
 		// A struct that was loaded from an absent document has zero values in its key fields.
+		written := len(members)
 		members.dropZero([]string{storable.MemberID})
 		for _, path := range l.paths {
 			members.dropZero(path)
 		}
+		if len(members) < written { // the keys go last, since a type discriminator may follow them
+			order = members.encodeLike(order)
+		}
+
+		members.keepRecord(read.Content)
 	}
 
 	// While TTL is off on the container, a ttl of 0 may be the handler's own data.
@@ -93,7 +98,7 @@ func (l layout) planContent(p *planned, c worker.Commit) error {
 		members[storable.MemberTTL] = encoded(int64(p.TTL.Seconds()))
 	}
 
-	p.body = members.encodeLike(p.Content)
+	p.body = members.encodeLike(order)
 	return nil
 }
 

@@ -8,9 +8,12 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 	jsonv1 "github.com/go-json-experiment/json/v1"
+
+	"github.com/orderworker/orderworker/internal/storable"
 )
 
-// encode returns a document that the store made, with sorted members.
+// encode returns a document that the store made. Its type comes first, for readers that use it as
+// a discriminator, and the other members are sorted.
 func (d document) encode() []byte { return d.encodeLike(nil) }
 
 // encodeLike returns the document as compact JSON without HTML escaping. The members of original
@@ -48,6 +51,10 @@ func (d document) namesLike(original []byte) []string {
 	if len(original) == 0 {
 		names = slices.AppendSeq(names, maps.Keys(d))
 		slices.Sort(names)
+		if i := slices.Index(names, storable.MemberType); i > 0 {
+			copy(names[1:], names[:i])
+			names[0] = storable.MemberType
+		}
 		return names
 	}
 

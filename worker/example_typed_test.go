@@ -16,7 +16,7 @@ func ExampleTyped() {
 	_, err := h.Handle(context.Background(), worker.Message{Body: []byte(`{"Quantity":"four"}`)})
 	fmt.Println(err)
 	// Output:
-	// InvalidBody: the body does not decode into worker_test.order: field "Quantity" must be int. Fix the sender or the type
+	// InvalidBody: the body does not decode into worker_test.order: field "Quantity" must be int (a number in its range, without quotes, fraction or exponent). Fix the sender or the type
 }
 
 // fixedDocument stands in for the Reader that a worker sets.

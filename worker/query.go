@@ -2,9 +2,10 @@ package worker
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+
+	"github.com/orderworker/orderworker/internal/jsonmerge"
 )
 
 // ErrQueryTooLarge reports a query whose result exceeds the store's limits. A handler may recover
@@ -68,8 +69,8 @@ func Query[T any](ctx context.Context, m Message, predicate string, args ...any)
 func decodeResults[T any](documents []Read) ([]T, error) {
 	values := make([]T, len(documents))
 	for i, d := range documents {
-		if err := json.Unmarshal(d.Content, &values[i]); err != nil {
-			return nil, fmt.Errorf("worker: Query: decode document %q: %w", d.ID, err)
+		if err := jsonmerge.Unmarshal(d.Content, &values[i]); err != nil {
+			return nil, fmt.Errorf("worker: Query: document %q %w", d.ID, err)
 		}
 	}
 

@@ -37,7 +37,7 @@ func TestQuery_SwallowedMistakeFailsRun(t *testing.T) {
 			"c.n = @2":        "@2 has no argument",
 			"true) OR (false": "unbalanced",
 			"NOSUCH(c.n)":     "NOSUCH is not a built-in function",
-			"c.n = 50":        "decode document",
+			"c.n = 50":        `document "a" does not decode`,
 		} {
 			for name, fallback := range fallbacks {
 				r := b.process(name+predicate, orElse(querying[struct{ N string }](predicate), fallback))

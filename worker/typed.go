@@ -6,34 +6,24 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/orderworker/orderworker/internal/jsonmerge"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
 // Typed returns a handler that decodes the body with encoding/json and calls handle. A body that
-// does not fit T is rejected with [reason.InvalidBody]. Unknown members are ignored and missing
-// ones are zero, so handle must check the fields that it requires.
+// does not fit T is rejected with [reason.InvalidBody], naming the field. Unknown members are
+// ignored and missing ones are zero, so handle must check the fields that it requires.
 func Typed[T any](handle func(ctx context.Context, m Message, body T) (Effects, error)) Handler {
 	return HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
 		var body T
-		if err := json.Unmarshal(m.Body, &body); err != nil {
-			err = fmt.Errorf("the body %w. Fix the sender or the type", decodeError[T](err))
+		if err := jsonmerge.Unmarshal(m.Body, &body); err != nil {
+			err = fmt.Errorf("the body %w. Fix the sender or the type", err)
 			return Effects{}, Reject(reason.InvalidBody, err)
 		}
 
 		return handle(ctx, m, body)
 	})
-}
-
-// decodeError replaces an error of json.Unmarshal, which can quote the data.
-func decodeError[T any](err error) error {
-	target := reflect.TypeFor[T]()
-	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mismatch.Field != "" {
-		return fmt.Errorf("does not decode into %v: field %q must be %v", target, mismatch.Field, mismatch.Type)
-	}
-	return fmt.Errorf("does not decode into %v", target)
 }
 
 // A Doc is a document returned by [Load]. It is valid for one handler run.
@@ -50,7 +40,9 @@ type Doc[T any] struct {
 // Load reads and decodes a document in the message's partition. An absent document is not an error.
 // As with [Message.Read], the handler runs again if the document changes before the commit.
 //
-// A field reads the member with its exact spelling, or else one that differs only in case.
+// A field reads the member with its exact spelling, or else one that differs only in case. If the
+// document does not fit T, the error names the field. Like any handler error it is retried, since
+// a repair or a deployment may resolve it.
 func Load[T any](ctx context.Context, m Message, id string) (*Doc[T], error) {
 	state, err := m.Read(ctx, id)
 	if errors.Is(err, ErrNotFound) {
@@ -64,14 +56,15 @@ func Load[T any](ctx context.Context, m Message, id string) (*Doc[T], error) {
 	d.source, err = jsonmerge.Decode(state.Content, &d.Value)
 	if err != nil {
 		runOf(ctx, m).readFailed()
-		return nil, fmt.Errorf("worker: document %q %w", id, decodeError[T](err))
+		return nil, fmt.Errorf("worker: document %q %w", id, err)
 	}
 
 	return d, nil
 }
 
 // Save returns a change that creates or updates the document with the current Value. The store
-// fills in id and partition key fields that are zero.
+// fills in id and partition key fields that are zero. Stored members keep their order, and new ones
+// follow in the order of their fields.
 //
 // Only edited members are written, so those that T does not declare are preserved at any depth,
 // unless the value that contains them is removed. A member that is null or missing stays so while

@@ -12,9 +12,7 @@ import (
 // respell returns stored with each member that t declares spelled as its field, and without other
 // spellings of those names. encoding/json would read them all into the field, and keep the last.
 func (s schema) respell(stored *node, t reflect.Type) []byte {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
+	t = pointee(t)
 	if len(stored.children) == 0 || isOpaque(t) {
 		return stored.text
 	}
@@ -105,6 +103,7 @@ func (s schema) describe(n *node, v reflect.Value) {
 	case reflect.Struct:
 		s.describeStruct(n, v)
 	case reflect.Map:
+		n.goMap = v.UnsafePointer()
 		members := n.byName()
 		for key, value := range v.Seq2() {
 			s.describeMember(members[keyName(key)], value)

@@ -8,10 +8,11 @@
 // wherever it is saved: its [Mark], or else its pointer. If it has neither, or a new pointer has
 // replaced it, they stay with the field or map key. They are dropped only if no new value can be a
 // copy of their object.
+//
+// [Unmarshal] and [Decode] also find the field that keeps a text from being decoded.
 package jsonmerge
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"reflect"
@@ -28,16 +29,16 @@ type Source struct {
 	err        error // why the value cannot be encoded, which matters only to Merge
 }
 
-// Decode is like [json.Unmarshal], but a field prefers the member with its exact spelling.
+// Decode is like [Unmarshal], but a field prefers the member with its exact spelling.
 func Decode[T any](stored []byte, v *T) (*Source, error) {
 	document, err := parse(stored)
 	if err != nil {
-		return nil, err
+		return nil, explain(stored, reflect.TypeFor[T](), err)
 	}
 
 	types := schema{}
 	respelled := types.respell(document, reflect.TypeFor[T]())
-	if err := json.Unmarshal(respelled, v); err != nil {
+	if err := Unmarshal(respelled, v); err != nil {
 		return nil, err
 	}
 
@@ -123,7 +124,7 @@ func (m merger) mergeObject(stored, before, after *node) ([]byte, error) {
 
 	loaded, edited := before.byName(), after.byName()
 	assigned := stored.assign(slices.Concat(before.names(), after.names()))
-	var members [][]byte
+	var members []*node
 
 	add := func(spelling, name string, stored *node) error {
 		value, err := m.mergeMember(stored, loaded[name], edited[name])
@@ -131,7 +132,7 @@ func (m merger) mergeObject(stored, before, after *node) ([]byte, error) {
 			return fmt.Errorf("%q: %w", name, err)
 		}
 		if value != nil {
-			members = append(members, encodeMember(spelling, value))
+			members = append(members, &node{name: spelling, text: value})
 		}
 
 		delete(edited, name)
@@ -145,7 +146,7 @@ func (m merger) mergeObject(stored, before, after *node) ([]byte, error) {
 				return nil, err
 			}
 		} else if last[member.name] == member {
-			members = append(members, encodeMember(member.name, member.text))
+			members = append(members, member)
 		}
 	}
 
@@ -155,7 +156,17 @@ func (m merger) mergeObject(stored, before, after *node) ([]byte, error) {
 		}
 	}
 
-	return encodeObject(members), nil
+	// encoding/json sorts a map, so one that has moved needs the order that it was loaded with.
+	if from := m.loaded[after.goMap].stored; from != nil && from != stored {
+		sortLike(members, from)
+	}
+
+	texts := make([][]byte, len(members))
+	for i, member := range members {
+		texts[i] = encodeMember(member.name, member.text)
+	}
+
+	return encodeObject(texts), nil
 }
 
 // mergeMember returns a member's new value, or nil if the member is to be absent.

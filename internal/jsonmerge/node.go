@@ -17,6 +17,7 @@ type node struct {
 	// These are set by describe, if the node encodes a Go value.
 	omitted bool    // a field that omitempty or omitzero leaves out
 	pointer any     // the identity of the value, or nil if it has none
+	goMap   any     // the address of a map, which determines only the order of its members
 	marked  bool    // a struct with a Mark, which is new unless the Mark is set
 	classes []class // of the Go values that an object may stand for
 }
@@ -124,6 +125,16 @@ func (n *node) assign(names []string) map[*node]string {
 	}
 
 	return assigned
+}
+
+// sortLike puts members in the order that they have in an object. Others follow.
+func sortLike(members []*node, object *node) {
+	ranks := map[string]int{} // negative, so that an unknown name comes last
+	for i, member := range object.members() {
+		ranks[member.name] = i - len(object.children)
+	}
+
+	slices.SortStableFunc(members, func(a, b *node) int { return ranks[a.name] - ranks[b.name] })
 }
 
 func encodeMember(name string, value []byte) []byte {

@@ -19,6 +19,9 @@ func noteLoaded(loaded map[any]origin, stored, before *node) {
 		if decoded != nil && decoded.pointer != nil {
 			loaded[decoded.pointer] = origin{child, decoded}
 		}
+		if decoded != nil && decoded.goMap != nil {
+			loaded[decoded.goMap] = origin{child, decoded}
+		}
 		noteLoaded(loaded, child, decoded)
 	}
 }

@@ -66,11 +66,11 @@ func (m *Mem) createdEntityLocked(key entityKey) entity {
 			continue
 		}
 
-		content, _ := json.Marshal(map[string]any{ // validated by Commit
-			storable.MemberID:   key.id,
-			storable.MemberType: d.Type,
-			d.Type:              json.RawMessage(d.Content),
-		})
+		content := object{
+			{storable.MemberType, jsonString(d.Type)},
+			{storable.MemberID, jsonString(key.id)},
+			{d.Type, d.Content},
+		}.encode()
 		return entity{worker.State{Content: withTTL(content, d.TTL), ETag: d.etag, ExpiresAt: d.expires}}
 	}
 

@@ -12,16 +12,16 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// patched returns a document with a patch applied. Untouched numbers keep their exact text.
+// patched returns a document with a patch applied. Members keep their order, and untouched numbers
+// their exact text.
 func patched(content []byte, operations []worker.PatchOperation) ([]byte, error) {
-	document, err := decoded(content)
-	if err != nil {
+	var document json.RawMessage
+	if err := json.Unmarshal(content, &document); err != nil { // Put accepts any content
 		return nil, err
 	}
 
 	for _, o := range operations {
-		text, _ := json.Marshal(o.Value) // validated by storable.CheckPatch
-		value, err := decoded(text)
+		value, err := json.Marshal(o.Value)
 		if err != nil {
 			return nil, err
 		}
@@ -35,71 +35,72 @@ func patched(content []byte, operations []worker.PatchOperation) ([]byte, error)
 		}
 	}
 
-	return json.Marshal(document)
-}
-
-func decoded(text []byte) (value any, err error) {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	err = d.Decode(&value)
-	return value, err
+	return document, nil
 }
 
 var errNoMember = errors.New("no such member")
 
-func patchAt(in any, path []string, kind worker.PatchKind, value any) (any, error) {
-	name, rest := path[0], path[1:]
-	switch at := in.(type) {
-	case map[string]any:
-		old, exists := at[name]
-		next, err := patchValue(old, exists, rest, kind, value)
-		at[name] = next
-		if len(rest) == 0 && kind == worker.PatchRemove {
-			delete(at, name)
-		}
-		return at, err
-	case []any:
-		atEnd := name == "-" || name == strconv.Itoa(len(at))
-		if atEnd && len(rest) == 0 && (kind == worker.PatchAdd || kind == worker.PatchSet) {
-			return append(at, value), nil
-		}
-		i, ok := jsondoc.Index(name)
-		switch {
-		case !ok || i >= len(at):
-			return at, errNoMember
-		case len(rest) == 0 && kind == worker.PatchRemove:
-			return slices.Delete(at, i, i+1), nil
-		case len(rest) == 0 && kind == worker.PatchAdd:
-			return slices.Insert(at, i, value), nil
-		}
-		next, err := patchValue(at[i], true, rest, kind, value)
-		at[i] = next
-		return at, err
+// patchAt returns old with the patch applied at path. A nil value is an absent one.
+func patchAt(old []byte, path []string, kind worker.PatchKind, value []byte) ([]byte, error) {
+	switch {
+	case len(path) == 0:
+		return patchValue(old, kind, value)
+	case bytes.HasPrefix(old, []byte("{")):
+		members := parseObject(old)
+		next, err := patchAt(members.get(path[0]), path[1:], kind, value)
+		return members.with(path[0], next).encode(), err
+	case bytes.HasPrefix(old, []byte("[")):
+		return patchArray(old, path, kind, value)
 	}
 
-	return in, errNoMember
+	return nil, errNoMember
 }
 
-// patchValue returns a value with the patch applied at the remaining path.
-func patchValue(old any, exists bool, rest []string, kind worker.PatchKind, value any) (any, error) {
-	switch {
-	case len(rest) > 0:
-		return patchAt(old, rest, kind, value)
-	case !exists && (kind == worker.PatchRemove || kind == worker.PatchReplace):
+func patchArray(old []byte, path []string, kind worker.PatchKind, value json.RawMessage) ([]byte, error) {
+	var elements []json.RawMessage
+	if err := json.Unmarshal(old, &elements); err != nil {
+		return nil, err
+	}
+
+	name, rest := path[0], path[1:]
+	atEnd := name == "-" || name == strconv.Itoa(len(elements))
+
+	switch i, ok := jsondoc.Index(name); {
+	case atEnd && len(rest) == 0 && (kind == worker.PatchAdd || kind == worker.PatchSet):
+		elements = append(elements, value)
+	case !ok || i >= len(elements):
 		return nil, errNoMember
-	case !exists || kind != worker.PatchIncrement:
+	case len(rest) == 0 && kind == worker.PatchRemove:
+		elements = slices.Delete(elements, i, i+1)
+	case len(rest) == 0 && kind == worker.PatchAdd:
+		elements = slices.Insert(elements, i, value)
+	default:
+		next, err := patchAt(elements[i], rest, kind, value)
+		if err != nil {
+			return nil, err
+		}
+		elements[i] = next
+	}
+
+	return json.Marshal(elements)
+}
+
+// patchValue returns the value that replaces old, or nil if it is removed.
+func patchValue(old []byte, kind worker.PatchKind, value []byte) ([]byte, error) {
+	switch {
+	case old == nil && (kind == worker.PatchRemove || kind == worker.PatchReplace):
+		return nil, errNoMember
+	case kind == worker.PatchRemove:
+		return nil, nil
+	case old == nil || kind != worker.PatchIncrement:
 		return value, nil
 	}
 
-	was, ok := old.(json.Number)
-	by, isNumber := value.(json.Number)
-	if !ok || !isNumber {
+	was, errWas := strconv.ParseFloat(string(old), 64) // Cosmos DB stores numbers as float64
+	by, errBy := strconv.ParseFloat(string(value), 64)
+	if errWas != nil || errBy != nil {
 		return nil, errors.New("not a number")
 	}
 
-	x, _ := was.Float64() // Cosmos DB stores numbers as float64
-	y, _ := by.Float64()
-	sum, err := json.Marshal(x + y)
-
-	return json.Number(sum), err
+	return json.Marshal(was + by)
 }

@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -133,10 +132,5 @@ func (e entity) matches(id string, condition query.Condition, parameters map[str
 
 // withID adds the id member to a valid JSON object, without rounding its numbers.
 func withID(content []byte, id string) []byte {
-	members := map[string]json.RawMessage{}
-	_ = json.Unmarshal(content, &members)
-	members[storable.MemberID], _ = json.Marshal(id)
-	content, _ = json.Marshal(members)
-
-	return content
+	return parseObject(content).with(storable.MemberID, jsonString(id)).encode()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/internal/simtime"
 )
 
 const (
@@ -50,6 +51,10 @@ func (s *Store) Prune(ctx context.Context) (deleted int64, err error) {
 
 // keepPruning prunes until ctx ends. It warns when pruning begins to fail.
 func (s *Store) keepPruning(ctx context.Context) {
+	if simtime.In(ctx) {
+		return // rows expire by the server's clock, and a simulated month would cost 130,000 statements
+	}
+
 	for failing := false; backoff.Sleep(ctx, pruneEvery/2+rand.N(pruneEvery)); {
 		_, err := s.Prune(ctx)
 		if err != nil && !failing && ctx.Err() == nil {

@@ -9,8 +9,10 @@
 //		err = store.Pool().QueryRow(t.Context(), "SELECT sum(cents) FROM invoices").Scan(&cents)
 //	}
 //
-// Each call creates a database, so tests can run in parallel. They cannot run in a testing/synctest
-// bubble, because the connections are real.
+// To test a whole program, pass [Setting] to apptest.Test.
+//
+// Each call creates a database, so tests can run in parallel. Make it outside a testing/synctest
+// bubble, because the server outlives the test.
 //
 // The databases are on the server that POSTGRES_TEST_URL names, whose role needs CREATEDB. Without
 // that variable, the first call starts a server on the loopback interface, which ends with the test
@@ -81,17 +83,28 @@ func createDatabase(ctx context.Context) (url string, drop func(context.Context)
 	return postgres.CreateDatabase(ctx, server.URL())
 }
 
+// Setting returns the setting POSTGRES_URL=... for a new database. schema holds the SQL statements
+// that create the program's tables, and may be empty.
+func Setting(t TB, schema string) string {
+	t.Helper()
+	return "POSTGRES_URL=" + withSchema(t, schema)
+}
+
+func withSchema(t TB, schema string) (url string) {
+	t.Helper()
+	url = URL(t)
+	if err := apply(t.Context(), url, schema); err != nil {
+		t.Fatalf("pgtest: apply the schema: %v", err)
+	}
+	return url
+}
+
 // Store returns a migrated store in a new database, and closes it when the test ends. schema holds
 // the SQL statements that create the handler's tables, and may be empty. adjust can change any
 // option.
 func Store(t TB, schema string, adjust ...func(*pgstore.Options)) *pgstore.Store {
 	t.Helper()
-	url := URL(t)
-	if err := apply(t.Context(), url, schema); err != nil {
-		t.Fatalf("pgtest: apply the schema: %v", err)
-	}
-
-	o := pgstore.Options{URL: pgstore.URL(url)}
+	o := pgstore.Options{URL: pgstore.URL(withSchema(t, schema))}
 	for _, a := range adjust {
 		a(&o)
 	}

@@ -23,6 +23,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/orderworker/orderworker/worker/app/internal/harness"
 )
 
 // Main executes the command line of this process for p and exits with its exit code.
@@ -46,6 +48,9 @@ type Process struct {
 	Stdin         io.Reader
 	Stdout        io.Writer
 	Stderr        io.Writer
+
+	// harness is nil unless package apptest runs the program in simulated time.
+	harness *harness.Harness
 }
 
 // getenv is [os.Getenv] for a process.
@@ -66,5 +71,7 @@ func Run(ctx context.Context, p Program, in Process) int {
 		fmt.Fprintln(in.Stderr, err)
 		return exitUsage
 	}
+
+	in.harness = harness.From(ctx)
 	return run(ctx, system{p.withDefaults(), in})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
+	"github.com/orderworker/orderworker/worker/app/internal/harness"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
 
@@ -34,6 +35,11 @@ settings that conflict with the consumer manifest.`,
 			if err != nil {
 				return err
 			}
+			if sys.harness != nil && sys.harness.Plan != nil {
+				sys.harness.Plan(valuesOf(sources))
+				return nil
+			}
+
 			for i := range sources {
 				sources[i].serving = true
 				if sources[i].Log.Format == "" && onTerminal(sys.Stdout) {
@@ -94,6 +100,10 @@ const signalDebounce = time.Second
 
 // interruptible cancels the context on the first Ctrl-C or SIGTERM. A second one kills the process.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
+	if harness.From(ctx) != nil { // signals cannot reach a synctest bubble
+		return context.WithCancel(ctx)
+	}
+
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, func() { time.AfterFunc(signalDebounce, stop) })
 	return ctx, stop
@@ -110,6 +120,8 @@ type source struct {
 	store    driver.Store
 	outcomes *summary
 	env      *Env
+	// newWorker made worker. A harness calls it again.
+	newWorker func() (*worker.Worker, error)
 }
 
 type sources []*source
@@ -145,10 +157,13 @@ func openSource(ctx context.Context, sys system, c config, t *telemetry) (*sourc
 	}
 
 	s := &source{name: c.Source, store: store, outcomes: newSummary(own.log, c), env: env}
-	wc := c.workerConfig(&own)
-	wc.Observer = s
+	s.newWorker = func() (*worker.Worker, error) {
+		wc := c.workerConfig(&own)
+		wc.Observer = s
+		return worker.New(wc, worker.NewBroker(c.serviceBus, c.Broker.Queue), store, env.handler)
+	}
 
-	s.worker, err = worker.New(wc, worker.NewBroker(c.serviceBus, c.Broker.Queue), store, env.handler)
+	s.worker, err = s.newWorker()
 	if err != nil {
 		s.close()
 		return nil, withCode(exitUsage, err)
@@ -184,6 +199,10 @@ func (all sources) run(ctx context.Context, serveRoutes func(context.Context) er
 	running.Go(func() error { return serveRoutes(ctx) })
 	for _, s := range all {
 		running.Go(func() error {
+			if h := harness.From(ctx); h != nil {
+				return h.Work(ctx, s.forHarness())
+			}
+
 			defer s.outcomes.start()()
 			return s.worker.Run(ctx)
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/manifest"
+	"github.com/orderworker/orderworker/worker/app/internal/harness"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
 
@@ -29,6 +30,8 @@ type config struct {
 	manifestErr error
 	// serving is true for the run command. Other commands give up on the broker within seconds.
 	serving bool
+	// harness is that of the [Process].
+	harness *harness.Harness
 }
 
 // bind adds the flags of the program's settings in a scope.
@@ -62,6 +65,7 @@ func resolveSources(sys system, flags *pflag.FlagSet, scope settings.Scope) ([]c
 	for i, v := range values {
 		p := sys.source(v.Source)
 		all[i] = config{Values: v, program: p, command: sys.commandOf(p), given: sys.givenFlags(flags)}
+		all[i].harness = sys.harness
 	}
 
 	return all, nil

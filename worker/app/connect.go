@@ -59,18 +59,25 @@ func (c config) workerConfig(t *telemetry) worker.Config {
 	w.MeterProvider = t.meters
 	if len(w.Outbox.Destinations) > 0 {
 		w.Outbox.Sender = worker.NewSender(c.serviceBus)
+		if c.harness != nil {
+			w.Outbox.Sender = c.harness.Sender(w.Outbox.Sender)
+		}
 	}
 	return w
 }
 
 // openOptions returns what the store needs besides the settings.
 func (c config) openOptions(t *telemetry) driver.Options {
-	return driver.Options{
+	o := driver.Options{
 		ApplicationID: applicationID(c.program.Name),
 		Logger:        t.log,
 		Tracers:       t.tracers,
 		Serving:       c.serving,
 	}
+	if c.harness != nil {
+		o.Transport = c.harness.Transport
+	}
+	return o
 }
 
 // openTimeout bounds the first connection attempt, so an unresponsive store does not delay the

@@ -22,6 +22,10 @@ var webSocketClient = &http.Client{
 
 // dialer returns the function that connects to Service Bus, or nil for the client's default.
 func (c config) dialer() func(context.Context) (net.Conn, error) {
+	if c.harness != nil {
+		return c.harness.Dial
+	}
+
 	endpoint := c.Broker.WebSocketURL()
 	if endpoint == nil {
 		return nil

@@ -56,6 +56,7 @@ func (cosmosDriver) Open(ctx context.Context, v settings.Values, with driver.Opt
 	o.ApplicationID = with.ApplicationID
 	o.Logger = with.Logger
 	o.ManifestOnly = with.ManifestOnly
+	o.Transport = with.Transport
 	if with.Tracers != nil {
 		o.Tracing = azotel.NewTracingProvider(with.Tracers, nil)
 	}

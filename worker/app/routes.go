@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"time"
 
@@ -51,7 +50,7 @@ func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(conte
 		return nil, err
 	}
 
-	listener, err := net.Listen("tcp", c.Listen.HTTP)
+	listener, err := c.listenHTTP()
 	if err != nil {
 		return nil, fmt.Errorf("cannot serve HTTP routes: %w. Set WORKER_HTTP_ADDRESS to a free address, or to off",
 			err)

@@ -1,6 +1,9 @@
 // Package handlertest tests a handler in given/when/then steps, without a queue or a network.
 // Messages pass through a [worker.Pipeline] to the in-memory Cosmos DB emulator, so deduplication,
-// conditions and queries work. For retries and settlement, see package workertest.
+// conditions and queries work.
+//
+// To test a program, prefer apptest.Test. It has the same steps, needs no copy of the program's
+// settings, and covers requests, scheduled messages and retries.
 package handlertest
 
 import (

@@ -1,11 +1,10 @@
 package handlertest
 
 import (
-	"encoding/json"
-	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/orderworker/orderworker/internal/jsonmatch"
 	"github.com/orderworker/orderworker/internal/messagejson"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -63,7 +62,7 @@ func (r *Result) ThenDocument(id, want string) *Result {
 		}
 	}
 
-	if !slices.ContainsFunc(found, func(got string) bool { return hasMembers(got, want) }) {
+	if !slices.ContainsFunc(found, func(got string) bool { return jsonmatch.Matches(got, want) }) {
 		s.t.Errorf("handlertest: document %q: want %s, got %v", id, want, found)
 	}
 	return r
@@ -84,22 +83,8 @@ func (r *Result) ThenSent(to string, want ...string) *Result {
 		}
 	}
 
-	if !slices.EqualFunc(got, want, hasMembers) {
+	if !slices.EqualFunc(got, want, jsonmatch.Matches) {
 		t.Errorf("handlertest: sent to %q: want %v, got %v", to, want, got)
 	}
 	return r
-}
-
-func hasMembers(got, want string) bool {
-	var gotMembers, wantMembers map[string]any
-	if json.Unmarshal([]byte(got), &gotMembers) != nil || json.Unmarshal([]byte(want), &wantMembers) != nil {
-		return got == want
-	}
-
-	for name, value := range wantMembers {
-		if member, ok := gotMembers[name]; !ok || !reflect.DeepEqual(member, value) {
-			return false
-		}
-	}
-	return true
 }

@@ -3,20 +3,20 @@ package main
 import (
 	"testing"
 
-	"github.com/orderworker/orderworker/worker"
-	"github.com/orderworker/orderworker/worker/handlertest"
+	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
 func TestReserve_TakesStockOnce(t *testing.T) {
-	var c worker.Config
-	c.Admission.Partition = program.Partition
-	c.Outbox.Destinations = program.Destinations
+	apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+		s.Given(`{"id":"stock","pk":"chair","available":5,"shelf":"B4"}`)
 
-	s := handlertest.New(t, c, program.Handler)
-	s.Given(`{"id":"stock","pk":"chair","available":5,"shelf":"B4"}`)
+		const four = `{"sku":"chair","quantity":4}`
+		s.When("m1", "ReserveStock", four).ThenCommitted()
+		s.When("m1", "ReserveStock", four).ThenDuplicate()
+		s.When("m2", "ReserveStock", four).ThenDeadLettered("CannotReserve")
 
-	const four = `{"sku":"chair","quantity":4}`
-	s.When("m1", four).ThenCommitted().ThenSent("shipping", four)
-	s.When("m1", four).ThenDuplicate().ThenDocument("stock", `{"available":1,"shelf":"B4"}`)
-	s.When("m2", four).ThenRejected("CannotReserve")
+		s.ThenDocument("stock", `{"available":1,"shelf":"B4"}`)
+		s.ThenSent("shipping", "StockReserved", four)
+		s.ThenNothingElseSent()
+	})
 }

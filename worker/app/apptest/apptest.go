@@ -1,22 +1,32 @@
-// Package apptest tests programs built with package app. It runs their commands and settings
-// against the embedded emulators over loopback sockets.
+// Package apptest tests programs built with package app, on the embedded emulators.
 //
-//	func TestMain(m *testing.M) { apptest.Main(m, program()) }
+// [Test] is the way to test a service. It runs the program with its settings, Setup and routes, in
+// simulated time:
 //
-//	func TestPayments_BookedOnce(t *testing.T) {
-//		env := apptest.Start(t, nil, "WORKER_PARTITION=property:orderId")
-//		worker := env.Work(program())
-//		env.Send("pay-1", `{"amount":40}`)
-//		env.WaitUntilSettled(time.Minute)
-//		summary := worker.Stop()
+//	func TestOrder_UnpaidIsCancelled(t *testing.T) {
+//		apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+//			s.Given(`{"id":"stock-chair","pk":"berlin","available":5}`)
+//			s.WhenRequest("POST /orders", order, "Idempotency-Key: k1").ThenStatus(201)
+//			s.ThenSent("payments", "PaymentRequested", `{"totalCents":400}`)
+//
+//			s.Advance(15 * time.Minute)
+//			s.ThenDocument("order-1", `{"status":"Cancelled"}`)
+//			s.When("m1", "PaymentFailed", order).ThenIgnored("NotAwaitingPayment")
+//		}, "STOREFRONT_TOKEN=secret")
 //	}
 //
-// A PostgreSQL program needs a database, which package pgtest provides:
+// [Start] serves the emulators on loopback sockets, in real time. Use it for several replicas, or
+// for a process that the test kills:
 //
-//	env := apptest.Start(t, nil, "POSTGRES_URL="+pgtest.URL(t))
-//	env.Run(program(), "migrate")
+//	func TestMain(m *testing.M) { apptest.Main(m, program) }
 //
-// To test a handler without the program around it, see package workertest.
+//	func TestPayments_SurviveKill(t *testing.T) {
+//		env := apptest.Start(t, nil, "WORKER_PARTITION=property:orderId")
+//		env.Send("pay-1", `{"amount":40}`)
+//		env.Spawn().Kill()
+//		env.Spawn()
+//		env.WaitUntilSettled(time.Minute)
+//	}
 package apptest
 
 import (

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.opentelemetry.io/otel/trace"
@@ -51,6 +52,8 @@ type Options struct {
 	Serving bool
 	// ManifestOnly is true if only the manifest is read, so the store need not suit the program.
 	ManifestOnly bool
+	// Transport, if set, replaces the HTTP client of a store that has one.
+	Transport policy.Transporter
 }
 
 // A Store is an open store. It also has the optional methods that the worker looks for.

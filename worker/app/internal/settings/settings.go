@@ -43,6 +43,9 @@ type Values struct {
 // Program returns the source's declaration.
 func (v Values) Program() Declaration { return v.from.program }
 
+// MessageTTL returns the queue's message time to live.
+func (v Values) MessageTTL() time.Duration { return v.from.messageTTL }
+
 // Given returns the value of a setting that a flag, a variable or the program's Key or Partition
 // has set. Defaults do not count.
 func (v Values) Given(variable string) (value string, ok bool) {

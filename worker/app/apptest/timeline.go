@@ -1,0 +1,106 @@
+package apptest
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orderworker/orderworker/internal/textfmt"
+	"github.com/orderworker/orderworker/worker"
+)
+
+const (
+	// maxLines and maxText bound the report of a failed test.
+	maxLines = 60
+	maxText  = 600
+)
+
+// A timeline records what the program does, to explain a failed test and to wake a waiting step.
+type timeline struct {
+	begun   time.Time
+	changed chan struct{}
+
+	mu    sync.Mutex
+	lines []string // guarded by mu; the latest
+}
+
+func newTimeline() *timeline { return &timeline{begun: time.Now(), changed: make(chan struct{}, 1)} }
+
+func (l *timeline) signal() {
+	select {
+	case l.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (l *timeline) note(format string, args ...any) {
+	line := fmt.Sprintf("%12v  %s", time.Since(l.begun).Round(time.Millisecond), fmt.Sprintf(format, args...))
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lines = append(l.lines[max(0, len(l.lines)+1-maxLines):], line)
+	l.signal()
+}
+
+// routineEvents tell a reader nothing that the other events do not.
+var routineEvents = []worker.EventKind{
+	worker.EventReceived, worker.EventFinished, worker.EventSent, worker.EventStarted, worker.EventStopped,
+	worker.EventReady, worker.EventRetriesWaiting,
+}
+
+func (l *timeline) observe(source string, e worker.Event) {
+	if slices.Contains(routineEvents, e.Kind) {
+		l.signal()
+		return
+	}
+
+	words := []string{source, e.MessageID, string(e.Kind), e.Reason, clip(explain(e)), e.Stack}
+	l.note("%s", strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), " "))
+}
+
+// Write takes one line of the program's log. Lines about events are left to [timeline.observe].
+func (l *timeline) Write(line []byte) (int, error) {
+	var members map[string]any
+	if json.Unmarshal(line, &members) != nil || members["event"] == nil {
+		l.note("%s", bytes.TrimSpace(line))
+	}
+	return len(line), nil
+}
+
+// report says where the program receives, and what it did last.
+func (d *deployment) report() string {
+	var queues []string
+	for _, s := range d.sources {
+		queues = append(queues, s.values.Broker.Queue)
+	}
+
+	l := d.timeline
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return fmt.Sprintf("%s receives from %s, as SERVICEBUS_QUEUE or SERVICEBUS_TOPIC says. Its latest events:\n%s",
+		d.program.Name, strings.Join(queues, " and "), strings.Join(l.lines, "\n"))
+}
+
+func clip(text string) string { return textfmt.Clip(strings.TrimSpace(text), maxText) }
+
+// A lockedBuffer is an output stream that several goroutines may write.
+type lockedBuffer struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (b *lockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}

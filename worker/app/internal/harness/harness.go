@@ -1,0 +1,55 @@
+// Package harness lets package apptest replace a program's connections and control its workers. It
+// reaches app.Run in the context, so it adds nothing to the public API.
+package harness
+
+import (
+	"context"
+	"net"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/driver"
+	"github.com/orderworker/orderworker/worker/app/internal/settings"
+)
+
+// A Harness runs a program without sockets and signals, which simulated time does not allow.
+type Harness struct {
+	// Plan, if set, gets the settings of each source, and the run command then opens nothing. The
+	// other fields are required without it.
+	Plan func([]settings.Values)
+
+	// Dial connects to Service Bus, and Transport to Cosmos DB.
+	Dial      func(context.Context) (net.Conn, error)
+	Transport policy.Transporter
+	// Listen returns the listener for the program's routes.
+	Listen func() net.Listener
+	// Sender wraps each sender of outgoing messages.
+	Sender func(worker.Sender) worker.Sender
+	// Work replaces the Run method of a source's worker.
+	Work func(context.Context, Source) error
+}
+
+// A Source is a source whose Setup has run.
+type Source struct {
+	Name string
+	// Env is the source's *app.Env.
+	Env   any
+	Store driver.Store
+	// Worker has not run yet. NewWorker returns another with the same handler and store.
+	Worker    *worker.Worker
+	NewWorker func() (*worker.Worker, error)
+	// Observe adds an observer to all of them. Call it before the first one runs.
+	Observe func(worker.Observer)
+}
+
+type key struct{}
+
+// With returns a context that carries h.
+func With(ctx context.Context, h *Harness) context.Context { return context.WithValue(ctx, key{}, h) }
+
+// From returns the harness of ctx, or nil.
+func From(ctx context.Context) *Harness {
+	h, _ := ctx.Value(key{}).(*Harness)
+	return h
+}

@@ -55,6 +55,8 @@ type committer struct {
 	observed readResult
 	// checksDenied is true once a batch with read checks was forbidden.
 	checksDenied bool
+	// bodyRefused is true once a write with the kept body was too large.
+	bodyRefused bool
 	// receipt is written with the change, unless it is nil.
 	receipt *receipt
 }
@@ -187,6 +189,10 @@ func (k *committer) makePlan(ctx context.Context) (err error) {
 		k.dropLineage()
 		return k.makePlan(ctx)
 	}
+
+	if err == nil {
+		k.planBody()
+	}
 	return err
 }
 
@@ -223,6 +229,9 @@ func (k *committer) handleFailure(ctx context.Context) (*worker.Outcome, error) 
 	switch {
 	case k.checksForbidden():
 		k.checksDenied = true
+		return nil, k.makePlan(ctx)
+	case k.bodyMayBeAtFault():
+		k.bodyRefused = true
 		return nil, k.makePlan(ctx)
 	case w.failedOnChange():
 		return k.handleChange(ctx)

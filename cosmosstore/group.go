@@ -49,6 +49,9 @@ func (g *group) Add(ctx context.Context, c worker.Commit) *worker.Snapshot {
 	if err != nil {
 		return nil // reported when c is committed alone
 	}
+	if g.store.opts.KeepBodies {
+		single = single.withBody(c.Body, false)
+	}
 
 	next := *g
 	next.conn = conn

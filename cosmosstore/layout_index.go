@@ -18,6 +18,9 @@ func indexFindings(p azcosmos.ContainerProperties, o Options) []Finding {
 	case strings.EqualFold(string(policy.IndexingMode), string(azcosmos.IndexingModeNone)):
 		return []Finding{warning("Use a consistent indexing policy that excludes the path /*.",
 			"indexing is off, but reading the dead-letter journal needs the index on _ts")}
+	case o.KeepBodies && indexes(*policy, bodyIndexPath):
+		return []Finding{warning("Exclude the path "+bodyIndexPath+", or /*, in the indexing policy.",
+			"the container indexes kept bodies, which costs request units and storage and serves no query")}
 	case indexesAll(*policy) && !o.Partition.Verbatim():
 		return []Finding{warning(
 			"Unless you query the documents, exclude the path /* and include only "+outboxIndexPath+
@@ -32,8 +35,14 @@ func indexFindings(p azcosmos.ContainerProperties, o Options) []Finding {
 // outboxIndexPath is the index that [outboxQuery] needs.
 const outboxIndexPath = "/outbox/unsent/?"
 
-// indexesOutbox applies the Cosmos DB rule that the most specific matching path wins.
-func indexesOutbox(ip azcosmos.IndexingPolicy) bool {
+// bodyIndexPath is where [Options.KeepBodies] puts a body.
+const bodyIndexPath = "/request/" + memberBody + "/?"
+
+func indexesOutbox(ip azcosmos.IndexingPolicy) bool { return indexes(ip, outboxIndexPath) }
+
+// indexes applies the Cosmos DB rule that the most specific matching path wins. The path has two
+// levels.
+func indexes(ip azcosmos.IndexingPolicy, path string) bool {
 	if strings.EqualFold(string(ip.IndexingMode), string(azcosmos.IndexingModeNone)) {
 		return false
 	}
@@ -48,7 +57,8 @@ func indexesOutbox(ip azcosmos.IndexingPolicy) bool {
 		indexed[unquote.Replace(p.Path)] = false
 	}
 
-	for _, path := range []string{outboxIndexPath, "/outbox/unsent/*", "/outbox/*", "/*"} {
+	levels := strings.Split(path, "/")
+	for _, path := range []string{path, strings.TrimSuffix(path, "?") + "*", "/" + levels[1] + "/*", "/*"} {
 		if included, found := indexed[path]; found {
 			return included
 		}

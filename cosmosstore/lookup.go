@@ -178,6 +178,7 @@ func (l lookup) complete(ctx context.Context, found readResult) (*worker.Record,
 	if separate {
 		r.Type = ""
 		r.Content = nil
+		decodeBody(&r, found.request())
 	}
 
 	if separate && string(found.request()["documents"]) != "0" {

@@ -58,6 +58,10 @@ type Options struct {
 	InboxRecords bool
 	// InboxRecordTTL removes an inbox record after this time, in whole seconds. Defaults to never.
 	InboxRecordTTL time.Duration
+	// KeepBodies stores each message's body in its separate inbox record, so that a conflict can be
+	// shown as a difference. A body is left out if it exceeds 256 KiB, or if the commit would not fit
+	// with it. Bodies may hold personal data.
+	KeepBodies bool
 	// ReadMarkers also honours the separate inbox records of release 2d238b6, at the cost of one
 	// request per commit. Set it if that release ever wrote markers to the container.
 	ReadMarkers bool

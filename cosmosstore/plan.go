@@ -28,6 +28,8 @@ type plan struct {
 	checked bool
 	// rereads are the handler's reads that no operation validates.
 	rereads []worker.Read
+	// keepsBody is true if the inbox record holds the message's body.
+	keepsBody bool
 }
 
 // planned is one encoded operation.

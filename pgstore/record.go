@@ -217,6 +217,8 @@ func scanRecord(id string, row pgx.Row) (*worker.Record, error) {
 		return nil, err
 	}
 
+	r.Body = r.Content
+
 	var stored storedRecord
 	if err := json.Unmarshal(text, &stored); err != nil || stored.Format != recordFormat {
 		r.Key = stored.Key

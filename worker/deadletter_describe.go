@@ -18,12 +18,8 @@ func (p *Pipeline) describe(r Result) string {
 	key := r.Commit.Key.String()
 	switch e := r.Outcome.Existing; {
 	case r.Judgement == Conflict && e.Claim == nil:
-		text := describeConflict(r, "stored body")
-		if e.Content == nil {
-			text += " The stored body is not kept (POSTGRES_KEEP_BODIES), so the differences cannot be listed."
-		}
-		return text + " Nothing was changed. Review this message, then discard it. Sending it under a new key " +
-			"applies it as well."
+		return describeConflict(r, "stored body") + " Nothing was changed. Review this message (deadletter show), " +
+			"then discard it. Sending it under a new key applies it as well."
 	case r.Judgement == HashMissing:
 		return fmt.Sprintf("The inbox record of the key %s (id %s) has no usable content hash: %s",
 			key, r.Commit.DocumentID, describeIncomparable(*e, "schema"))
@@ -51,14 +47,14 @@ func describe(r Result) string {
 				key, describeHashes(e.Fingerprint.Hash, r.ArrivedHash))
 		}
 
-		text := describeConflict(r, "stored document")
-		if len(r.Differences) == 0 {
-			text += " The differences cannot be listed, because the stored content was edited or is stored in " +
-				"another form."
+		if e.Body != nil || e.Content == nil && len(r.Differences) == 0 {
+			return describeConflict(r, "stored body") + " Nothing was changed. Review this message (deadletter " +
+				"show), then discard it. Sending it under a new key applies it as well."
 		}
 
-		return text + " The stored documents are unchanged. Compare them with this message (deadletter diff), then " +
-			"discard it. Sending it under a new key creates a second set of documents."
+		return describeConflict(r, "stored document") + " The stored documents are unchanged. Compare them with " +
+			"this message (deadletter diff), then discard it. Sending it under a new key creates a second set of " +
+			"documents."
 	case HashMissing:
 		return fmt.Sprintf(
 			"The document stored under the key %s (id %s) has no usable content hash: %s",
@@ -107,8 +103,31 @@ func describeConflict(r Result, stored string) string {
 
 	if p := describePaths(r.Differences, stored); len(p) > 0 {
 		text += " They differ at " + strings.Join(p, ", ") + "."
+	} else if e.Body == nil {
+		text += " The differences cannot be listed, because " + describeMissingBody(*e) + "."
+	}
+
+	if first, this := e.SessionID, r.Commit.SessionID; first != "" && this != "" && first != this {
+		text += fmt.Sprintf(" The first message was in session %+q, and this one is in session %+q.", first, this)
 	}
 	return text
+}
+
+// describeMissingBody says why a record has no body. It leaves the outcome to the review, because a
+// description is also logged, and stays on the broker where no erasure reaches it.
+func describeMissingBody(r Record) string {
+	why := "the first message's body is not kept (set WORKER_KEEP_BODIES=true for later conflicts)"
+	switch {
+	case r.Erased:
+		why = "an operator has erased the first message's record"
+	case r.BodyTooLarge:
+		why = "the first message's body was too large to keep"
+	}
+
+	if r.Content != nil {
+		return "the stored content was edited or is stored in another form, and " + why
+	}
+	return why
 }
 
 // byProgram returns the record's program and version in parentheses, or "" if unknown.

@@ -55,7 +55,7 @@ type Commit struct {
 	// if they would make the commit too large.
 	SessionID string
 	Lineage   Lineage
-	// Body is [Message.Body], for a store that is configured to keep it as [Record.Content].
+	// Body is [Message.Body], for a store that is configured to keep it as [Record.Body].
 	Body []byte
 	// Program and ProgramVersion name the program whose handler made Documents.
 	Program        string
@@ -176,6 +176,10 @@ type Record struct {
 	Route map[string]string
 	// ReusableKey is [Commit.ReusableKey].
 	ReusableKey bool
+	// Body is [Commit.Body], or nil if the store has not kept it. BodyTooLarge is true if only its
+	// size has prevented that.
+	Body         []byte
+	BodyTooLarge bool
 	// Erased is true if an operator has removed the outcome, the steps' results and any kept body.
 	// The record still proves the commit.
 	Erased bool

@@ -88,8 +88,13 @@ func (p *Pipeline) differences(m Message, e Record) []fingerprint.Difference {
 	if err != nil {
 		return nil
 	}
-	if stored, err := fingerprint.Compute(e.Content, parameters); err != nil || stored.Hash != e.Fingerprint.Hash {
+
+	first := e.Body
+	if first == nil {
+		first = e.Content
+	}
+	if stored, err := fingerprint.Compute(first, parameters); err != nil || stored.Hash != e.Fingerprint.Hash {
 		return nil
 	}
-	return fingerprint.Compare(e.Content, arrived, parameters, maxDifferences)
+	return fingerprint.Compare(first, arrived, parameters, maxDifferences)
 }

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"unicode"
@@ -50,6 +51,10 @@ func jsonChanges(before, after []byte, parameters fingerprint.Parameters) []Chan
 			c.Stored = displayValue(stored)
 		default:
 			c.Stored, c.Arrived = displayPair(stored, arrived)
+		}
+
+		if d.Path == "" && (parameters.Form != fingerprint.FormJSON || !json.Valid(before) || !json.Valid(after)) {
+			c.Stored, c.Arrived = displayBodies(before, after)
 		}
 		out = append(out, c)
 	}

@@ -40,9 +40,15 @@ func (r *Reviewer) Settings() Settings { return r.settings }
 type Item struct {
 	DeadLetter *DeadLetter
 	Verdict    Verdict
-	// Stored is the stored document's content. If it is nil, Absence explains why.
-	Stored  []byte
-	Absence string
+	// Stored is the first message's body if StoredBody is true, and otherwise the stored document's
+	// content. If it is nil, Absence explains why.
+	Stored     []byte
+	StoredBody bool
+	Absence    string
+	// NoBody explains why Stored is not the first message's body, if a comparison needs that.
+	NoBody string
+	// StoredSession is the session of the first message, if it was recorded.
+	StoredSession string
 	// Key is the message's key formatted for display, and DocumentID its encoding. Both are empty
 	// if it has no key.
 	Key, DocumentID string
@@ -138,7 +144,7 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 
 	switch {
 	case stored != nil:
-		item.setRecord(stored, r.settings)
+		item.setRecord(stored)
 		if item.Verdict.First() == Resolve {
 			item.ClaimAdvice = claimAdvice(result.Message, *stored, r.settings.Terms)
 		}
@@ -152,13 +158,9 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 }
 
 // setRecord adds a stored record to the item.
-func (i *Item) setRecord(stored *worker.Record, s Settings) {
+func (i *Item) setRecord(stored *worker.Record) {
 	i.keyTaken = true
-	i.Stored = stored.Content
-	i.Absence = ""
-	if stored.Content == nil {
-		i.Absence = cmp.Or(s.BodyNotKept, "Only an inbox record is stored under its key, without a document.")
-	}
+	i.setStored(*stored)
 	if stored.Fingerprint != nil {
 		i.parameters = stored.Fingerprint.Parameters
 	}
@@ -197,8 +199,7 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 	default:
 		v.CommittedAt = record.CommittedAt
 		item.keyTaken = true
-		item.Stored = record.Content
-		item.Absence = r.settings.BodyNotKept // shown only without content
+		item.setStored(record)
 		v.Detail += " Another message with this key was committed at " + formatTime(record.CommittedAt) +
 			". It may be a corrected version of this one."
 		return

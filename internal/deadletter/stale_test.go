@@ -63,7 +63,7 @@ func TestExamine_DistinguishesStale(t *testing.T) {
 		}, kinds)
 
 		require.JSONEq(t, `{"state":"kept"}`, string(items[0].Verdict.Outcome))
-		require.Contains(t, items[0].Absence, "without a document")
+		require.Contains(t, items[0].Absence, "body is not kept")
 		require.Contains(t, items[1].Verdict.Meaning(), "changed nothing: an equal or newer version was stored")
 
 		_, steps, _ := w.plan(deadletter.Planning{

@@ -71,8 +71,6 @@ type Settings struct {
 	Containers []string
 	// Terms are the store's words.
 	Terms terms.Terms
-	// BodyNotKept explains a record without content, in a store that keeps bodies only on request.
-	BodyNotKept string
 	// Unpartitioned is true if a key has one inbox record, whatever its partition.
 	Unpartitioned bool
 	// Owners are the program names in the source's manifest, the current one last.

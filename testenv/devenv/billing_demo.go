@@ -22,7 +22,7 @@ func runBillingDemo(ctx context.Context, b billing, sys system) error {
 	sys.printLine("Running the billing example against a real PostgreSQL server and a local Service Bus emulator.")
 	sys.printLine("Locks last %v and broker duplicate detection is off, so every copy arrives.", demoLock)
 	e, err := newBillingEnv(ctx, sys, billingOptions{billing: b, lock: demoLock, workers: 1, settings: []string{
-		"WORKER_DRAIN_TIMEOUT=5s", "POSTGRES_KEEP_BODIES=true",
+		"WORKER_DRAIN_TIMEOUT=5s", "WORKER_KEEP_BODIES=true",
 	}})
 	if err != nil {
 		return err

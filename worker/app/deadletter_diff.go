@@ -1,7 +1,9 @@
 package app
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +18,8 @@ func newDeadletterDiff(sys system) *cobra.Command {
 		Short: "Compare a dead letter with the [[stored document]], path by path",
 		Args:  cobra.ExactArgs(1),
 		Long: `Compare a dead letter with the [[stored document]], using the stored fingerprint settings.
+With WORKER_KEEP_BODIES=true, it is compared with the first message's body. If that is not kept,
+the recorded outcome is shown.
 
 Exit codes: 0 equal, 3 different, 4 nothing is stored or the two cannot be compared.`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -30,6 +34,11 @@ Exit codes: 0 equal, 3 different, 4 nothing is stored or the two cannot be compa
 }
 
 func (r *review) diff(sys system, item deadletter.Item, output string) error {
+	if output != "json" && item.Verdict.Kind == deadletter.Conflict {
+		writeFirstMessage(sys.Stdout, item)
+	}
+
+	stored := r.config.fill(item.StoredName())
 	switch {
 	case item.Verdict.Kind == deadletter.Undecided:
 		return fmt.Errorf("%s", item.Verdict.Meaning())
@@ -51,16 +60,37 @@ func (r *review) diff(sys system, item deadletter.Item, output string) error {
 			return err
 		}
 	case len(changes) == 0:
-		fmt.Fprintln(sys.Stdout, r.config.fill("The message and the [[stored document]] are the same."))
+		fmt.Fprintf(sys.Stdout, "The message and the %s are the same.\n", stored)
 	default:
 		writeChanges(sys.Stdout, changes)
 	}
 
 	if len(changes) > 0 {
 		return withCode(exitDifferent,
-			fmt.Errorf("they differ at %d path(s); - is the %s, + is this message", len(changes),
-				r.config.fill("[[stored document]]")))
+			fmt.Errorf("they differ at %d path(s); - is the %s, + is this message", len(changes), stored))
 	}
 
 	return nil
+}
+
+// writeFirstMessage prints what explains a conflict besides the difference.
+func writeFirstMessage(out io.Writer, item deadletter.Item) {
+	rows := sessionRows(item)
+	if item.NoBody != "" {
+		rows = append(rows,
+			[2]string{"committed", formatTime(item.Verdict.CommittedAt)},
+			[2]string{"recorded outcome", cmp.Or(string(item.Verdict.Outcome), "none")})
+	}
+	if item.Stored != nil {
+		rows = append(rows, [2]string{"note", item.NoBody})
+	}
+
+	writeFields(out, rows)
+}
+
+func sessionRows(item deadletter.Item) (rows [][2]string) {
+	for _, f := range item.Sessions() {
+		rows = append(rows, [2]string{strings.ToLower(f.Name), f.Value})
+	}
+	return rows
 }

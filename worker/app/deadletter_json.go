@@ -36,6 +36,10 @@ type messageJSON struct {
 	Body       string            `json:"body,omitempty"`
 	BodyB64    []byte            `json:"body_b64,omitempty"`
 	Stored     json.RawMessage   `json:"stored,omitempty"`
+	// StoredB64 replaces Stored if that is not JSON. NoBody is why neither is the first body.
+	StoredB64     []byte `json:"stored_b64,omitempty"`
+	StoredSession string `json:"storedSession,omitempty"`
+	NoBody        string `json:"noBody,omitempty"`
 }
 
 type factJSON struct {

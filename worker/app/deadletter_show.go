@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -81,7 +82,14 @@ func (r *review) notFoundError(sequence int64) error {
 func (r *review) describeFull(item deadletter.Item, others []int64) messageJSON {
 	out := r.describe(item)
 	out.Differences = item.Changes()
-	out.Stored = item.Stored
+	out.StoredSession = item.StoredSession
+	out.NoBody = item.NoBody
+	if json.Valid(item.Stored) && utf8.Valid(item.Stored) {
+		out.Stored = item.Stored
+	} else {
+		out.StoredB64 = item.Stored
+	}
+
 	out.Properties = map[string]string{}
 	for name, v := range item.DeadLetter.Message.ApplicationProperties {
 		out.Properties[name] = deadletter.Value(v)
@@ -118,8 +126,8 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 		fmt.Fprintf(&b, "Note: %s\n", deadletter.Visible(n))
 	}
 
-	if item.Verdict.Kind == deadletter.Conflict && item.Absence != "" && item.Absence == r.Settings().BodyNotKept {
-		fmt.Fprintf(&b, "Note: %s\n", item.Absence)
+	if item.Verdict.Kind == deadletter.Conflict && item.NoBody != "" {
+		fmt.Fprintf(&b, "Note: %s\n", item.NoBody)
 	}
 	if len(others) > 0 {
 		fmt.Fprintf(&b,
@@ -137,6 +145,8 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 	for _, f := range m.Facts {
 		rows = append(rows, [2]string{strings.ToLower(f.Name), f.Value})
 	}
+
+	rows = append(rows, sessionRows(item)...)
 
 	fmt.Fprintln(&b)
 	program, version := item.DeadLetter.Program()

@@ -143,7 +143,7 @@ func (s *source) message(w http.ResponseWriter, r *http.Request, item deadletter
 		p.Body = deadletter.Body{Kind: p.Body.Kind, Bytes: p.Body.Bytes, Text: deadletter.Indented(item.Content)}
 	}
 	if item.Stored != nil {
-		p.Stored = deadletter.Clip(deadletter.Indented(item.Stored), shownBody)
+		p.Stored = item.StoredText(shownBody)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(l.Message.ApplicationProperties)) {

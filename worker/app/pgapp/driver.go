@@ -51,8 +51,6 @@ func (p postgres) Review(v settings.Values) deadletter.Settings {
 		KeyMemory:     c.InboxRecordTTL,
 		Unpartitioned: v.Place.Unpartitioned,
 		Terms:         p.Terms(),
-		BodyNotKept: "The body of the stored message is not kept. To compare later conflicts, set " +
-			"POSTGRES_KEEP_BODIES=true on the worker.",
 	}
 }
 

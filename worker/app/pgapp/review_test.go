@@ -220,13 +220,13 @@ func TestConflict_WithoutBodiesNamesTheSetting(t *testing.T) {
 	t.Parallel()
 	f := withDeadLetters(t)
 
-	const want = "is not kept. To compare later conflicts, set POSTGRES_KEEP_BODIES=true"
+	const want = "is not kept. To compare later conflicts, set WORKER_KEEP_BODIES=true"
 	shown := f.ok("deadletter", "show", "2")
 	require.Contains(t, shown, want)
 	require.NotContains(t, shown, "deadletter diff")
 	require.Contains(t, f.run(4, "deadletter", "diff", "2"), want)
 	require.Contains(t, f.serve().get("/messages/2"), want)
-	require.Contains(t, f.DeadLetters()[0].Description, "POSTGRES_KEEP_BODIES")
+	require.Contains(t, f.DeadLetters()[0].Description, "WORKER_KEEP_BODIES")
 	require.NotContains(t, f.ok("get", "m1"), `"cents"`)
 }
 

@@ -94,7 +94,8 @@ func (c *config) inboxSettings() []settings.Setting {
 				"after a serialization failure",
 		},
 		{
-			Variable:  "POSTGRES_KEEP_BODIES",
+			Variable:  "WORKER_KEEP_BODIES",
+			Former:    "POSTGRES_KEEP_BODIES",
 			Flag:      "keep-bodies",
 			Default:   "false",
 			Inherited: true,

@@ -25,6 +25,6 @@ func (postgres) Terms() terms.Terms {
 		"read, create and query items": "use the store's tables",
 
 		"If WORKER_PARTITION is not the key, also\npass --partition-value.": "The message's body is shown only if\n" +
-			"the worker had POSTGRES_KEEP_BODIES=true.",
+			"the worker had WORKER_KEEP_BODIES=true.",
 	}
 }

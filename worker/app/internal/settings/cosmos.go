@@ -74,6 +74,15 @@ func (c *Cosmos) inboxSettings() []Setting {
 				"and empty means forever",
 		},
 		{
+			Variable:  "WORKER_KEEP_BODIES",
+			Flag:      "keep-bodies",
+			Default:   "false",
+			Inherited: true,
+			Value:     flagvalue.Bool(&c.KeepBodies),
+			Help: "store each body of up to 256 KiB in a separate inbox record, so that a conflict shows its " +
+				"differences; bodies may hold personal data",
+		},
+		{
 			Variable: "WORKER_READ_MARKERS",
 			Flag:     "read-markers",
 			Value:    flagvalue.Bool(&c.ReadMarkers),
@@ -112,9 +121,9 @@ func (c *Cosmos) Complete(with Context) Place {
 	p, w := with.Program, with.Worker
 
 	// Inbox records must be separate documents whenever a message's first document might be
-	// missing, changed, or in a shared partition, and for claims.
+	// missing, changed, or in a shared partition, and for claims and kept bodies.
 	c.InboxRecords = c.InboxRecords || with.NeedsInboxRecords || p.Changes || p.Claim.Lease > 0 ||
-		len(p.Types) == 0 || !w.Admission.Partition.IsKey()
+		len(p.Types) == 0 || !w.Admission.Partition.IsKey() || c.KeepBodies
 
 	c.Types = p.Types
 	c.Partition = w.Admission.Partition

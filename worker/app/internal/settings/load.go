@@ -62,9 +62,9 @@ func (in Input) read(p Declaration, scope Scope) (*draft, errorList) {
 	own := ownSettings(values, prefix)
 	origins := map[string]string{}
 	for _, s := range scope.table(d) {
-		value := cmp.Or(values[s.Variable], p.Defaults[s.Variable], s.Default)
-		if own[s.Variable] != "" {
-			value = own[s.Variable]
+		value := cmp.Or(s.in(values), s.in(p.Defaults), s.Default)
+		if s.in(own) != "" {
+			value = s.in(own)
 			origins[s.Variable] = prefix + s.Variable
 		}
 		if f := in.Flags.Lookup(s.Flag); f != nil && f.Changed {
@@ -72,7 +72,7 @@ func (in Input) read(p Declaration, scope Scope) (*draft, errorList) {
 			origins[s.Variable] = "--" + s.Flag
 		}
 
-		if values[s.Variable] != "" || origins[s.Variable] != "" {
+		if s.in(values) != "" || origins[s.Variable] != "" {
 			d.explicit[s.Variable] = value
 		}
 		if value == "" || p.declared()[s.Variable] != "" {

@@ -29,8 +29,8 @@ func (d *draft) inheritable() []Setting {
 func (d *draft) manifestConfig() worker.ManifestConfig {
 	recorded := map[string]string{}
 	for _, s := range d.inheritable() {
-		if value := d.explicit[s.Variable]; value != "" && value != cmp.Or(d.program.Defaults[s.Variable], s.Default) {
-			recorded[s.Variable] = value
+		if value := d.explicit[s.Variable]; value != "" && value != cmp.Or(s.in(d.program.Defaults), s.Default) {
+			recorded[cmp.Or(s.Former, s.Variable)] = value
 		}
 	}
 
@@ -50,7 +50,7 @@ func (v Values) Inherit(current manifest.Generation) (Values, error) {
 
 	recorded := map[string]string{}
 	for _, s := range d.inheritable() {
-		recorded[s.Variable] = current.Settings[s.Variable]
+		recorded[s.Variable] = s.in(current.Settings)
 	}
 
 	recorded["WORKER_KEY"] = current.Key

@@ -14,6 +14,9 @@ func (in Input) variableNames() []string {
 	for _, p := range append([]Declaration{{}}, in.Program.Sources...) {
 		for _, s := range table {
 			names = append(names, VariablePrefix(p.Name)+s.Variable)
+			if s.Former != "" {
+				names = append(names, VariablePrefix(p.Name)+s.Former)
+			}
 		}
 	}
 	return names

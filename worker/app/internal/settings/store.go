@@ -129,10 +129,11 @@ func (p Declaration) notApplicable(variable string) string {
 func (p Declaration) DefaultsFaults() (faults []string) {
 	own, foreign := p.Settings(), p.foreign()
 	for _, name := range slices.Sorted(maps.Keys(p.Defaults)) {
+		named := func(s Setting) bool { return name == s.Variable || name == s.Former && name != "" }
 		switch {
 		case indexOf(foreign, name) >= 0:
 			faults = append(faults, "Defaults has "+name+", which "+p.notApplicable(name))
-		case indexOf(own, name) < 0:
+		case !slices.ContainsFunc(own, named):
 			faults = append(faults, "Defaults has the unknown setting "+strconv.Quote(name))
 		}
 	}

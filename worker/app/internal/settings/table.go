@@ -16,6 +16,9 @@ import (
 // A Setting is an environment variable and the flag that overrides it.
 type Setting struct {
 	Variable string
+	// Former is an earlier name of Variable. It is still accepted, and it is the name in the manifest,
+	// which earlier releases read.
+	Former string
 	// Flag is empty for secrets, because command lines are visible to other processes.
 	Flag    string
 	Default string
@@ -24,6 +27,14 @@ type Setting struct {
 	Inherited bool
 
 	Value pflag.Value
+}
+
+// in returns the setting's value among variables, under either name.
+func (s Setting) in(variables map[string]string) string {
+	if variables[s.Variable] == "" && s.Former != "" {
+		return variables[s.Former]
+	}
+	return variables[s.Variable]
 }
 
 // apply applies a value. It rejects surrounding quotes: a shell strips them, but docker --env-file

@@ -14,6 +14,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/internal/brokerfault"
+	"github.com/orderworker/orderworker/internal/causelink"
 	"github.com/orderworker/orderworker/internal/messagejson"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -105,7 +106,7 @@ func (o Outboxes) Discard(ctx context.Context, u worker.Unsent, by Command) erro
 		return ErrAlreadySent
 	}
 
-	archived, err := json.Marshal(OutgoingOf(u, true))
+	archived, err := json.Marshal(archiveOf(u))
 	if err != nil {
 		return fmt.Errorf("encode the messages for the archive: %w", err)
 	}
@@ -115,6 +116,21 @@ func (o Outboxes) Discard(ctx context.Context, u worker.Unsent, by Command) erro
 	return o.Reviewer.Record(ctx, by, step, archived, func(ctx context.Context) error {
 		return o.update(ctx, u, o.remove)
 	})
+}
+
+// archiveOf returns the unsent messages as a worker would send them, which is with their cause.
+func archiveOf(u worker.Unsent) []OutgoingJSON {
+	messages := OutgoingOf(u, true)
+	for i, m := range messages {
+		decoded, err := messagejson.Decode(m.Message)
+		if err != nil { // it is archived as it is
+			continue
+		}
+		if line, err := messagejson.Encode(causelink.Attach(decoded, u.DocumentID, u.Partition)); err == nil {
+			messages[i].Message = line
+		}
+	}
+	return messages
 }
 
 func (o Outboxes) step(u worker.Unsent, a Action) PlanStep {

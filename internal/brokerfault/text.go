@@ -61,10 +61,10 @@ func (e *readable) Error() string { return Text(e.cause) }
 func (e *readable) Unwrap() error { return e.cause }
 
 // Explain returns the advice for an error, together with the broker's response.
-func Explain(f Fault, err error) string { return withResponse(f.Advice(), err) }
+func Explain(f Fault, err error) string { return withResponse(Advise(Fault.Advice, f, err), err) }
 
 // ExplainSending is [Explain] for a send error.
-func ExplainSending(err error) string { return withResponse(Of(err).SendingAdvice(), err) }
+func ExplainSending(err error) string { return withResponse(Advise(Fault.SendingAdvice, Of(err), err), err) }
 
 func withResponse(advice string, err error) string {
 	if text := Text(err); text != "" {

@@ -128,7 +128,7 @@ func TestCheck_ReportsEachFaultWithItsFix(t *testing.T) {
 		{"wrong broker key", testenv.Options{}, func(_ *testing.T, _ *testenv.Env, s map[string]string) {
 			s["SERVICEBUS_CONNECTION_STRING"] = strings.Replace(s["SERVICEBUS_CONNECTION_STRING"],
 				servicebus.EmulatorKey, "d3Jvbmc=", 1)
-		}, "queue", []string{"is denied", "role"}, false},
+		}, "queue", []string{"the key is rejected", "connection string"}, false},
 		{"broker down", testenv.Options{}, func(t *testing.T, _ *testenv.Env, s map[string]string) {
 			s["SERVICEBUS_CONNECTION_STRING"] = "Endpoint=sb://" + unusedAddress(t) +
 				";SharedAccessKeyName=k;SharedAccessKey=c2VjcmV0;UseDevelopmentEmulator=true"

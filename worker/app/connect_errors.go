@@ -47,7 +47,7 @@ func newBrokerProblem(where string, err error, advice func(brokerfault.Fault) st
 
 	cause, response := brokerfault.Cause(err), brokerfault.Response(err)
 	fault := brokerfault.Of(cause)
-	what, fix, _ := strings.Cut(advice(fault), ". ")
+	what, fix, _ := strings.Cut(brokerfault.Advise(advice, fault, err), ". ")
 	switch {
 	case fault == brokerfault.NoToken:
 		fix = tokenerror.Fix

@@ -3,6 +3,7 @@ package cosmosstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/orderworker/orderworker/internal/storable"
@@ -55,7 +56,11 @@ func (k *committer) handleConflict(ctx context.Context) (*worker.Outcome, error)
 	}
 
 	if k.conflicts >= maxConflicts {
-		return nil, k.unreadConflictError(ctx)
+		err := k.unreadConflictError(ctx)
+		if !unconfirmed && len(k.conn.layout.uniqueKeys) > 0 {
+			err = k.conflicting(err)
+		}
+		return nil, err
 	}
 
 	return nil, nil
@@ -145,10 +150,18 @@ func (k *committer) uniqueKeyViolation(ctx context.Context) error {
 	}
 
 	k.store.pendingProbe.Store(nil)
-	return uncertain(reason.DocumentConflict, &resultError{result: k.last.result},
+	return k.conflicting(uncertain(reason.DocumentConflict, &resultError{result: k.last.result},
 		"Document %q would violate a unique key of the container (%s). Nothing was stored. "+
 			"Correct the other document and reprocess this message, or discard it.",
-		c.ID, k.conn.layout.describeUniqueKeys())
+		c.ID, k.conn.layout.describeUniqueKeys()))
+}
+
+// conflicting adds to err that the failed operation's document violates a unique key.
+func (k *committer) conflicting(err error) error {
+	if e, ok := errors.AsType[*worker.UncertainError](err); ok {
+		e.Conflicting = k.failedOperation().ID
+	}
+	return err
 }
 
 func (k *committer) movedError() error {

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -16,15 +15,6 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/reason"
-)
-
-var (
-	// ErrKeyReused means that the caller has used the key for another operation or other content.
-	// Over HTTP, respond with 422.
-	ErrKeyReused = errors.New("worker: the key was used for a different request")
-	// ErrRequestInProgress means that another attempt holds the claim on the key. Over HTTP,
-	// respond with 409. It occurs only with [ClaimConfig].
-	ErrRequestInProgress = errors.New("worker: a request with this key is in progress")
 )
 
 // A Request is a unit of work that does not come from a queue, such as an HTTP request.
@@ -65,14 +55,16 @@ type Response struct {
 	// Ignored is the handler's code if it returned [Ignore], or if [Change.OrIgnore] applied. The
 	// key stays unused then, unless a claimed handler may have made an external call.
 	Ignored string
+	// Erased is true for a repeat whose Outcome an operator has erased.
+	Erased bool
 }
 
 // A Committer applies requests with the guarantee that a [Worker] gives messages: a handler's
 // documents, changes and outgoing messages are committed atomically, once per key. It is safe for
 // concurrent use.
 type Committer struct {
-	pipeline  *Pipeline
-	observers observers
+	pipeline *Pipeline
+	reporting
 	// stopped is closed by stop, which Close calls.
 	stopped chan struct{}
 	stop    func()
@@ -84,18 +76,22 @@ func NewCommitter(c Config, s Store) (*Committer, error) {
 	c = c.withDefaults()
 	c.LookFirst = true // a repeat gets the stored outcome, whatever the handler would decide now
 
-	logs := newLogObserver(c.Logger, "")
-	all := observers{logs}.with(c.Observer, logs)
-	p, err := newPipeline(c, s, nil, all.observe)
+	stopped := make(chan struct{})
+	committer := &Committer{stopped: stopped, stop: sync.OnceFunc(func() { close(stopped) })}
+
+	p, err := newPipeline(c, s, nil, func(e Event) { committer.observers.observe(e) })
+	if err != nil {
+		return nil, err
+	}
+
+	committer.pipeline = p
+	committer.reporting, err = newReporting(p, c.Manifest.Source)
 	if err != nil {
 		return nil, err
 	}
 
 	p.manifest.warnIfAbsent()
-
-	stopped := make(chan struct{})
-	stop := sync.OnceFunc(func() { close(stopped) })
-	return &Committer{pipeline: p, observers: all, stopped: stopped, stop: stop}, nil
+	return committer, nil
 }
 
 // Run relays unsent messages until ctx ends, and then closes c and the sender. It is required
@@ -124,27 +120,23 @@ func (c *Committer) Close() { c.stop() }
 // runs again, for up to [Config.HandlerTimeout]. With claims, the end of ctx has no effect once the
 // key is claimed.
 //
-// The error is [ErrKeyReused], [ErrRequestInProgress], a [*reason.Refusal] for an invalid request,
-// or a [*RejectError] from the handler. After any other error the request may or may not be
-// committed, and the caller should retry with the same key.
+// Sending ends with the deadline of ctx, and the relay sends the rest.
+//
+// The error is [ErrKeyReused], [ErrRequestInProgress], [ErrRequestInDoubt], a [*reason.Refusal] for
+// an invalid request, a [*RejectError] from the handler, or a [*FailedError]. After any other error
+// the request may or may not be committed, and the caller should retry with the same key.
 func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Response, error) {
-	switch {
-	case isNil(h):
-		return Response{}, errors.New("worker: Commit: handler is nil")
-	case identity.Blank(request.Caller):
-		return Response{}, errors.New("worker: Commit: Request.Caller is required to scope the key")
-	case identity.Blank(request.Key):
-		return Response{}, reason.Refuse(reason.MissingMessageID, "The request has no idempotency key.")
-	}
-	if err := validateHandler(h); err != nil {
-		return Response{}, err
-	}
-
-	if err := c.pipeline.manifest.register(ctx); err != nil {
+	if err := request.check(h); err != nil {
 		return Response{}, err
 	}
 
 	t := &transaction{pipeline: c.pipeline}
+	ctx, report := c.begin(ctx, t)
+	if err := c.pipeline.manifest.register(ctx); err != nil {
+		report(t.storeFailed(ctx, err), EventRequestFailed)
+		return Response{}, err
+	}
+
 	t.admit(request.message(), request.bind(h))
 	switch {
 	case !t.admitted:
@@ -156,11 +148,21 @@ func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Res
 		t.passWithRetries(ctx, openGate{})
 	}
 
-	if err := t.finishAndSend(context.WithoutCancel(ctx), c.stopped); err != nil {
+	// A client that disconnects does not delay the messages, but a deadline is kept.
+	sending := context.WithoutCancel(ctx)
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		sending, cancel = context.WithDeadline(sending, deadline)
+		defer cancel()
+	}
+
+	if err := t.finishAndSend(sending, c.stopped); err != nil {
 		c.observers.observe(Event{Kind: EventUnrecorded, DocumentID: t.commit.DocumentID, Err: err})
 	}
 
-	return responseOf(t.export(&t.result), t.formerAttempts)
+	response, err := t.responseOf(&t.result)
+	report(&t.result, requestEvent(response, err))
+	return response, err
 }
 
 // passWithRetries retries a lost race, and the commit of a claimed result, which exists only in
@@ -179,6 +181,20 @@ func (t *transaction) passWithRetries(ctx context.Context, g consumer.Gate) {
 			return
 		}
 	}
+}
+
+// check returns the errors that admission cannot report.
+func (r Request) check(h Handler) error {
+	switch {
+	case isNil(h):
+		return errors.New("worker: Commit: handler is nil")
+	case identity.Blank(r.Caller):
+		return errors.New("worker: Commit: Request.Caller is required to scope the key")
+	case identity.Blank(r.Key):
+		return reason.Refuse(reason.MissingMessageID, "The request has no idempotency key.")
+	}
+
+	return validateHandler(h)
 }
 
 // message converts the request for admission. It is keyed like a CloudEvent: an ID that is unique
@@ -212,38 +228,4 @@ func (r Request) bind(h Handler) Handler {
 
 	operation := fmt.Sprintf("%x", sha256.Sum256([]byte(r.Operation)))
 	return Route(func(Message) string { return operation }, map[string]Handler{operation: recorded}, RejectUnknown)
-}
-
-func responseOf(r Result, formerAttempts []string) (Response, error) {
-	switch existing := r.Outcome.Existing; {
-	case r.Committed() && existing != nil, r.Judgement == Incomplete: // the application may delete documents later
-		return Response{
-			Outcome:  existing.Outcome,
-			Repeated: existing.Attempt != r.Commit.Attempt && !slices.Contains(formerAttempts, existing.Attempt),
-			Unsent:   r.Unsent,
-			Stale:    existing.Stale,
-			Ignored:  existing.Ignored,
-		}, nil
-	case r.Judgement == Stale:
-		return Response{Stale: true}, nil
-	case r.Committed():
-		return Response{Outcome: r.Commit.Outcome, Unsent: r.Unsent, Ignored: r.Commit.Ignored}, nil
-	case r.Cause == CauseIgnored:
-		return Response{Ignored: r.Reason}, nil
-	case r.Judgement == Conflict:
-		return Response{}, ErrKeyReused
-	case r.Cause == CauseInProgress:
-		return Response{}, ErrRequestInProgress
-	case r.Cause == CauseRefused, r.Cause == CauseUnstorable && r.Reason == reason.TooLarge:
-		return Response{}, &reason.Refusal{Reason: r.Reason, Detail: r.Detail}
-	case r.Cause == CauseRejected:
-		if rejected, ok := errors.AsType[*RejectError](r.Err); ok {
-			return Response{}, rejected
-		}
-		return Response{}, &RejectError{Reason: r.Reason, Err: r.Err}
-	case r.Err != nil:
-		return Response{}, fmt.Errorf("worker: request failed (%s): %w", r.Cause, r.Err)
-	}
-
-	return Response{}, fmt.Errorf("worker: request failed (%s): %s", r.Reason, r.Detail)
 }

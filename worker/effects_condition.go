@@ -46,8 +46,9 @@ func (c Change) Where(predicate string, args ...any) Change {
 // A binding marks a condition that Where has escaped.
 type binding struct{ err error }
 
-// OrReject dead-letters the message with a reason code if the patch's condition is false or the
-// inserted document exists. Codes are as for [Reject].
+// OrReject dead-letters the message with a reason code if the patch's condition is false, the
+// inserted document exists, or the change violates a unique key. For that last case it also applies
+// to [Doc.Save] and [Upsert]. Codes are as for [Reject].
 func (c Change) OrReject(code string) Change {
 	c.otherwise = CauseRejected
 	c.otherwiseCode = sanitizeCode(code, reason.ConditionFailed)

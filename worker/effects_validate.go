@@ -88,7 +88,9 @@ func checkChange(c Change, withoutRecord bool) error {
 	if c.emptyCondition {
 		return errors.New("has an empty condition. Pass a predicate to If or Where, or omit the call")
 	}
-	if c.otherwise != causeNone && c.Kind != ChangeInsert && c.Condition == "" {
+
+	onUniqueKey := c.otherwise == CauseRejected && c.Kind == ChangeUpsert
+	if c.otherwise != causeNone && c.Kind != ChangeInsert && c.Condition == "" && !onUniqueKey {
 		return errors.New("has OrReject or OrIgnore without a condition. Use Insert, or a patch with Where")
 	}
 
@@ -126,9 +128,9 @@ func checkChange(c Change, withoutRecord bool) error {
 func checkChangeID(id string) error {
 	switch {
 	case id == "":
-		return errors.New("has no ID. Name the document")
+		return invalidIDError("has no ID. Name the document")
 	case identity.Reserved(id):
-		return errors.New("has an ID that is reserved for inbox records and message parts. Use another ID")
+		return invalidIDError("has an ID that is reserved for inbox records and message parts. Use another ID")
 	}
 	return nil
 }

@@ -3,8 +3,6 @@ package worker
 import (
 	"context"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/worker/internal/breaker"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
@@ -19,9 +17,7 @@ type engine struct {
 	pool     *supervise.Pool
 	closed   chan struct{}
 
-	observers observers
-	logs      *logObserver
-	telemetry *telemetry
+	reporting
 	conflicts *conflicts
 	unsent    unsentAge
 }
@@ -43,24 +39,9 @@ func newEngine(c Config, s Store, h Handler) (*engine, error) {
 
 // instrument sets up logs, metrics and traces for a queue.
 func (e *engine) instrument(queue string) error {
-	c := e.pipeline.config
-	t, err := newTelemetry(*c, queue)
-	if err != nil {
-		return err
-	}
-
-	if e.pipeline.txs != nil { // such a store has no request units
-		t.charge = noop.Float64Counter{}
-	}
-
-	e.telemetry = t
-	e.logs = newLogObserver(c.Logger, queue)
-	e.observers = observers{e.logs}
-	if c.MeterProvider != nil {
-		e.observers = append(e.observers, t)
-	}
-	e.observers = e.observers.with(c.Observer, e.logs)
-	return nil
+	var err error
+	e.reporting, err = newReporting(e.pipeline, queue)
+	return err
 }
 
 // consumerConfig returns the settings for a consumer that receives from b.

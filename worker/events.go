@@ -57,6 +57,15 @@ const (
 	// EventFinished: the last event of a delivery. Duration, Calls and Charge are set.
 	EventFinished EventKind = "finished"
 
+	// A [Committer] emits one of these for each request, with Duration, Calls and Charge. A rejected
+	// request was declined for its content or the stored data; a failed one met a fault or an outage.
+	EventRequestCommitted EventKind = "request_committed"
+	EventRequestRepeated  EventKind = "request_repeated"
+	EventRequestIgnored   EventKind = "request_ignored"
+	EventRequestRead      EventKind = "request_read"
+	EventRequestRejected  EventKind = "request_rejected"
+	EventRequestFailed    EventKind = "request_failed"
+
 	// EventBreakerOpened and EventBreakerClosed: a store outage began, or ended after Duration.
 	EventBreakerOpened EventKind = "breaker_opened"
 	EventBreakerClosed EventKind = "breaker_closed"

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/metric/noop"
+
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
@@ -18,6 +20,34 @@ type ObserverFunc func(Event)
 
 // Observe calls f.
 func (f ObserverFunc) Observe(e Event) { f(e) }
+
+// reporting is where a worker or a committer reports what happens.
+type reporting struct {
+	observers observers
+	logs      *logObserver
+	telemetry *telemetry
+}
+
+// newReporting sets up logs, metrics and traces for a queue.
+func newReporting(p *Pipeline, queue string) (reporting, error) {
+	c := p.config
+	t, err := newTelemetry(*c, queue)
+	if err != nil {
+		return reporting{}, err
+	}
+
+	if p.txs != nil { // such a store has no request units
+		t.charge = noop.Float64Counter{}
+	}
+
+	logs := newLogObserver(c.Logger, queue)
+	all := observers{logs}
+	if c.MeterProvider != nil {
+		all = append(all, t)
+	}
+
+	return reporting{observers: all.with(c.Observer, logs), logs: logs, telemetry: t}, nil
+}
 
 // observers are the recipients of a worker's or committer's events.
 type observers []Observer

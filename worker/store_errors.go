@@ -80,7 +80,9 @@ type UncertainError struct {
 	// fault. The error counts as an [UnavailableError] until another message has been written or,
 	// if only a few messages fail, for a day.
 	Refused bool
-	Cause   error
+	// Conflicting is the ID of a document that is known to violate a unique key, or empty.
+	Conflicting string
+	Cause       error
 }
 
 func (e *UncertainError) Error() string { return e.Reason + ": " + e.Detail }

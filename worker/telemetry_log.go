@@ -62,6 +62,12 @@ var logLines = map[EventKind]logLine{
 	EventLockLost:          {slog.LevelWarn, "lock lost before the commit"},
 	EventReceiverReplaced:  {slog.LevelWarn, "receiver replaced"},
 	EventReady:             {slog.LevelInfo, "worker is ready"},
+	EventRequestCommitted:  {slog.LevelDebug, "request committed"},
+	EventRequestRepeated:   {slog.LevelDebug, "request already committed"},
+	EventRequestIgnored:    {slog.LevelDebug, "request ignored"},
+	EventRequestRead:       {slog.LevelDebug, "request answered from reads"},
+	EventRequestRejected:   {slog.LevelInfo, "request rejected"},
+	EventRequestFailed:     {slog.LevelError, "request failed"},
 }
 
 // lineOf returns the log line for an event, or false if the event is not logged.

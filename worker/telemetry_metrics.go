@@ -49,6 +49,7 @@ type telemetry struct {
 	calls         metric.Int64Counter
 	charge        metric.Float64Counter
 	duration, lag metric.Float64Histogram
+	requests      metric.Float64Histogram
 	inFlight      metric.Int64UpDownCounter
 }
 
@@ -160,6 +161,10 @@ func newTelemetry(c Config, queue string) (*telemetry, error) {
 		metric.WithExplicitBucketBoundaries(.05, .25, 1, 5, 15, 60, 300, 1800, 7200, 86400))
 	errs = append(errs, err)
 
+	t.requests, err = m.Float64Histogram("orderworker.request.duration", metric.WithUnit("s"),
+		metric.WithDescription("Time to answer a request, by outcome"),
+		metric.WithExplicitBucketBoundaries(.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60))
+	errs = append(errs, err)
 	t.inFlight, err = m.Int64UpDownCounter("orderworker.in_flight", metric.WithUnit("{message}"),
 		metric.WithDescription("Messages in flight"))
 	errs = append(errs, err)
@@ -228,6 +233,9 @@ func (t *telemetry) Observe(e Event) {
 		attrs = append(attrs, attrCommitted.Bool(e.Judgement.Committed()))
 	case EventFinished:
 		t.finished(ctx, e)
+	case EventRequestCommitted, EventRequestRepeated, EventRequestIgnored, EventRequestRead, EventRequestRejected,
+		EventRequestFailed:
+		t.answered(ctx, e)
 	}
 
 	for _, c := range t.counters[e.Kind] {

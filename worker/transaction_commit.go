@@ -116,6 +116,13 @@ func (t *transaction) writeFailed(ctx context.Context, err error) *result {
 	if moved, ok := errors.AsType[*StateMovedError](err); ok && errors.Is(err, ErrConditionFailed) {
 		return conditionFailed(t.run.change(moved.Document))
 	}
+
+	// OrIgnore does not apply: it means that the document exists, and this one would be lost.
+	if c := t.run.change(uniqueKeyViolator(err)); c.otherwise == CauseRejected {
+		return result{err: fmt.Errorf("%w: %w", ErrConditionFailed, err)}.as(CauseRejected, c.otherwiseCode,
+			fmt.Sprintf("Document %q would violate a unique key. Nothing was stored.", c.ID))
+	}
+
 	return t.storeFailed(ctx, err)
 }
 

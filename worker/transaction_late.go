@@ -73,7 +73,8 @@ func (t *transaction) outlastLateWrites(ctx context.Context, g consumer.Gate, re
 // givesUp reports whether the message may be settled with res although nothing is stored for its
 // key.
 func (t *transaction) givesUp(res *result) bool {
-	if res.declines() {
+	isRequest := t.pipeline.handler == nil
+	if res.declines() || isRequest && t.finalFailure(res) != nil {
 		return true
 	}
 

@@ -83,7 +83,7 @@ func Check(c worker.Commit) error {
 
 	for _, change := range c.Changes {
 		if problem := IDProblem(change.ID); problem != "" {
-			return HandlerFault("a change of document %+q, whose id %s", change.ID, problem)
+			return invalidID(HandlerFault("a change of document %+q, whose id %s", change.ID, problem))
 		}
 		if problem := TTLProblem(change.TTL); problem != "" {
 			return HandlerFault("a change of document %+q whose time to live %s", change.ID, problem)
@@ -157,8 +157,16 @@ func MayExist(id string) bool { return id != "" && len(id) <= maxStoredID && utf
 // Unreadable returns the error for a read of a document that may exist, but has an [IDProblem]. A
 // commit could neither change it nor depend on it.
 func Unreadable(id string) error {
-	return Never(reason.InvalidEffects, "The handler read document %+q, whose id %s. Store the document under "+
-		"another id, and reprocess this message.", id, IDProblem(id))
+	return invalidID(Never(reason.InvalidEffects, "The handler read document %+q, whose id %s. Store the document under "+
+		"another id, and reprocess this message.", id, IDProblem(id)))
+}
+
+// invalidID marks an error of [Never] as caused by an id, which handlers often take from their input.
+func invalidID(err error) error {
+	if e, ok := errors.AsType[*worker.UnstorableError](err); ok {
+		e.Cause = worker.ErrInvalidValue
+	}
+	return err
 }
 
 // HandlerFault returns the error for effects that are invalid regardless of the message.

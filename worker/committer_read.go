@@ -1,0 +1,77 @@
+package worker
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+// Read runs h for a request that changes nothing, and returns its [Effects.Outcome], which may have
+// any size. The handler reads the request's partition as it would in [Committer.Commit]. Each read
+// is current, but several are not one snapshot.
+//
+// Nothing is stored, and request.Key is not used. Any effect other than an outcome is a
+// [*FailedError], and statements in a [Tx] are rolled back. Other errors are as for Commit.
+func (c *Committer) Read(ctx context.Context, request Request, h Handler) (Response, error) {
+	request.Key = rand.Text() // no record can be in the way
+	if err := request.check(h); err != nil {
+		return Response{}, err
+	}
+
+	t := &transaction{pipeline: c.pipeline}
+	ctx, report := c.begin(ctx, t)
+
+	reader := &readOnly{inner: h}
+	res := t.read(ctx, request, reader)
+	if res.cause == CauseIgnored && res.reason == readCode {
+		report(&result{}, EventRequestRead)
+		return Response{Outcome: reader.outcome}, nil
+	}
+
+	response, err := t.responseOf(res)
+	report(res, requestEvent(response, err))
+	return response, err
+}
+
+// read runs h once, without a lookup, a turn or a claim. The result is not nil, because h has
+// nothing to commit.
+func (t *transaction) read(ctx context.Context, request Request, h *readOnly) *result {
+	t.admit(request.message(), h)
+	if !t.admitted {
+		return &t.result
+	}
+
+	t.lookedUp()
+	res := t.runHandler(ctx, nil)
+	if errors.Is(res.err, errNotReadOnly) {
+		return res.as(CauseInvalidEffects, reason.InvalidEffects, res.detail)
+	}
+	return res
+}
+
+// readCode cannot be the code of a handler's own [Ignore], which has only letters and digits.
+const readCode = "(read)"
+
+var errNotReadOnly = errors.New("the handler of a read returned documents, changes or messages. " +
+	"Return only an outcome, or commit the request")
+
+// readOnly ignores every request that its handler has answered.
+type readOnly struct {
+	inner   Handler
+	outcome []byte
+}
+
+func (r *readOnly) Handle(ctx context.Context, m Message) (Effects, error) {
+	e, err := r.inner.Handle(ctx, m)
+	switch {
+	case err != nil, e.ignored != "":
+		return e, err
+	case len(e.Documents)+len(e.Changes)+len(e.Messages) > 0:
+		return Effects{}, errNotReadOnly
+	}
+
+	r.outcome = e.Outcome
+	return Effects{ignored: readCode}, nil
+}

@@ -1,0 +1,187 @@
+// Package workerhttp serves a [worker.Handler] over HTTP, once per idempotency key. It follows the
+// IETF draft "The Idempotency-Key HTTP Header Field", and also serves webhooks that bring their own
+// key.
+//
+//	api := workerhttp.API{Committer: env.Committer, Authenticate: workerhttp.BearerToken("shop", token)}
+//	env.Handle("POST /stores/{store}/orders", api.Commit(worker.Typed(place)))
+//	env.Handle("GET /stores/{store}/orders/{orderId}", api.Read(worker.Typed(show)))
+//
+// A handler sees the request as a message. The wildcards of the route's pattern are added to its
+// JSON body as string members, so [worker.Typed] and a partition source such as body:/store find
+// them. The handler returns its response with [Respond], and declines with [Reject].
+//
+// Errors are answered as application/problem+json (RFC 9457), with a reason code in the member
+// "code". Only 503, and 409 with Retry-After, ask the client to repeat the request.
+package workerhttp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/orderworker/orderworker/worker"
+)
+
+const (
+	defaultMaxBytes = 256 << 10
+	defaultTimeout  = 30 * time.Second
+)
+
+// An API holds what a group of routes shares. Committer and Authenticate are required.
+type API struct {
+	// Committer commits the requests. In a program it is app.Env's.
+	Committer *worker.Committer
+	// Authenticate identifies the caller. Keys are scoped to the caller, so clients can neither read
+	// nor block each other's requests.
+	Authenticate Authenticator
+
+	// Key says where a request's key is: "header:NAME", or "body:POINTER" for a string or number at
+	// a JSON pointer. The default is "header:Idempotency-Key".
+	Key string
+	// Compare returns what must be equal in a repeat, besides the method and URL. Set it if a
+	// sender's retries differ, for example in a timestamp. By default the body is compared: JSON by
+	// content, and multipart apart from its boundary.
+	Compare func(body []byte) []byte
+
+	// MaxBytes limits the body. The default is 256 KiB.
+	MaxBytes int64
+	// Timeout is the longest wait for a response, unless the request's context has an earlier
+	// deadline. The default is 30 seconds.
+	Timeout time.Duration
+}
+
+// Commit returns a handler that runs h once per key and commits its effects. A repeat gets the
+// first response, with the header "Idempotent-Replayed: true".
+//
+// The result has a Validate method, which a program calls at startup. While that fails, every
+// request is answered with 500.
+func (a API) Commit(h worker.Handler) http.Handler { return newEndpoint(a, h, true) }
+
+// Read is like [API.Commit] for a route that changes nothing, such as a GET route. It needs no key,
+// and runs h for every request; see [worker.Committer.Read].
+func (a API) Read(h worker.Handler) http.Handler { return newEndpoint(a, h, false) }
+
+// An endpoint serves one route.
+type endpoint struct {
+	api     API
+	handler worker.Handler
+	commits bool
+	key     keySource
+	invalid error
+}
+
+func newEndpoint(a API, h worker.Handler, commits bool) *endpoint {
+	a.MaxBytes = cmp.Or(a.MaxBytes, defaultMaxBytes)
+	a.Timeout = cmp.Or(a.Timeout, defaultTimeout)
+	key, err := parseKeySource(a.Key)
+
+	faults := []error{err}
+	require := func(ok bool, text string) {
+		if !ok {
+			faults = append(faults, errors.New(text))
+		}
+	}
+	require(a.Committer != nil, "API.Committer is nil")
+	require(a.Authenticate != nil,
+		"API.Authenticate is nil. BearerToken and Signature return nil for an empty secret: is its variable set?")
+	require(a.MaxBytes > 0 && a.Timeout > 0, "API.MaxBytes or API.Timeout is negative")
+	require(h != nil, "the handler is nil")
+	if v, ok := h.(interface{ Validate() error }); ok {
+		faults = append(faults, v.Validate())
+	}
+
+	e := &endpoint{api: a, handler: h, commits: commits, key: key}
+	if err := errors.Join(faults...); err != nil {
+		e.invalid = fmt.Errorf("workerhttp: %w", err)
+	}
+	return e
+}
+
+// Validate reports all errors in the endpoint's configuration.
+func (e *endpoint) Validate() error { return e.invalid }
+
+func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if e.invalid != nil {
+		errMisconfigured.response().write(w)
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(continueTrace(r), e.api.Timeout)
+	defer cancel()
+
+	request, h, err := e.admit(w, r.WithContext(ctx))
+	if err != nil {
+		problemOf(err).response().write(w)
+		return
+	}
+
+	e.respond(ctx, w, request, h)
+}
+
+// respond answers by the deadline of ctx. A claimed request may go on after that, because its
+// external call must be recorded. respond waits for it, so that a server's shutdown does too.
+func (e *endpoint) respond(ctx context.Context, w http.ResponseWriter, request worker.Request, h worker.Handler) {
+	deadline, _ := ctx.Deadline()
+
+	// The work ends a little earlier, so that a request whose send hangs is reported as committed.
+	work, cancel := context.WithDeadline(ctx, deadline.Add(-time.Until(deadline)/10))
+	defer cancel()
+
+	answered := make(chan struct{})
+	timeout := time.AfterFunc(time.Until(deadline), func() {
+		defer close(answered)
+
+		w.Header().Set("Connection", "close") // it stays busy until the work ends
+		errTimeout.response().write(w)
+		_ = http.NewResponseController(w).Flush() // the client may have disconnected
+	})
+
+	var reply *response
+	defer func() { // also after a panic, since w must not be used once ServeHTTP has ended
+		switch {
+		case !timeout.Stop():
+			<-answered
+		case reply != nil:
+			reply.write(w)
+		}
+	}()
+
+	reply = new(e.run(work, request, h))
+}
+
+func (e *endpoint) run(ctx context.Context, request worker.Request, h worker.Handler) response {
+	run := e.api.Committer.Read
+	if e.commits {
+		run = e.api.Committer.Commit
+	}
+
+	result, err := run(ctx, request, h)
+	switch {
+	case err != nil:
+		return problemOf(err).response()
+	case result.Erased:
+		return errErased.response()
+	}
+
+	reply := responseOf(result.Outcome)
+	if result.Repeated {
+		reply.Header.Set("Idempotent-Replayed", "true")
+	}
+	return reply
+}
+
+// continueTrace returns the request's context with the caller's trace, unless middleware has already
+// started a span.
+func continueTrace(r *http.Request) context.Context {
+	ctx := r.Context()
+	if trace.SpanContextFromContext(ctx).IsValid() {
+		return ctx
+	}
+	return propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
+}

@@ -1,0 +1,82 @@
+package workerhttp
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/orderworker/orderworker/worker/fingerprint"
+	"github.com/orderworker/orderworker/worker/identity"
+)
+
+// A keySource is a parsed [API.Key]. Exactly one field is set.
+type keySource struct {
+	header  string
+	pointer string
+}
+
+func parseKeySource(text string) (keySource, error) {
+	switch kind, name, _ := strings.Cut(cmp.Or(text, "header:Idempotency-Key"), ":"); {
+	case kind == "header" && isToken(name):
+		return keySource{header: name}, nil
+	case kind == "body" && name != "" && jsontext.Pointer(name).IsValid() && !strings.Contains(name, ",body:"):
+		return keySource{pointer: name}, nil
+	}
+
+	return keySource{}, fmt.Errorf(`API.Key is %q. Use one "header:NAME" or "body:POINTER", such as "body:/id"`, text)
+}
+
+func (s keySource) find(header http.Header, body []byte) (string, error) {
+	if s.pointer != "" {
+		key := keyAt(body, s.pointer)
+		if identity.Blank(key) {
+			return "", missingKey("Send a JSON body with a unique string or whole number at %s.", s.pointer)
+		}
+		return key, nil
+	}
+
+	values := header.Values(s.header)
+	if len(values) != 1 || identity.Blank(unquote(values[0])) {
+		return "", missingKey("Send one %s header with a unique value, such as a UUID, and repeat it in every retry.",
+			s.header)
+	}
+	return unquote(values[0]), nil
+}
+
+func missingKey(format string, args ...any) error {
+	return newProblem(http.StatusBadRequest, "MissingKey", fmt.Sprintf(format, args...))
+}
+
+// keyAt returns the string or whole number at a pointer, or "".
+func keyAt(body []byte, pointer string) string {
+	raw, _ := fingerprint.Extract(body, pointer)
+	if number, ok := fingerprint.WholeNumber(raw); ok {
+		return number
+	}
+
+	var key string
+	_ = json.Unmarshal(raw, &key) // any other value is no key
+	return key
+}
+
+var unescaper = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
+
+// unquote returns the content of a structured field's string, which the draft prescribes. Most
+// clients send the bare value, and both forms are one key.
+func unquote(value string) string {
+	if len(value) < 2 || value[0] != '"' || value[len(value)-1] != '"' {
+		return value
+	}
+	return unescaper.Replace(value[1 : len(value)-1])
+}
+
+// isToken reports whether s can be the name of a header.
+func isToken(s string) bool {
+	return s != "" && !strings.ContainsFunc(s, func(r rune) bool {
+		return r <= ' ' || r > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, r)
+	})
+}

@@ -1,0 +1,156 @@
+package workerhttp
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/orderworker/orderworker/internal/textfmt"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+// A problem is an error response as RFC 9457 defines it, with the extension member code.
+type problem struct {
+	Title  string `json:"title"`
+	Status int    `json:"status"`
+	Code   string `json:"code"`
+	Detail string `json:"detail"`
+
+	retryAfter time.Duration // zero if a retry would not help
+	challenge  string
+}
+
+func newProblem(status int, code, detail string) *problem {
+	return &problem{Title: http.StatusText(status), Status: status, Code: code, Detail: detail}
+}
+
+func (p *problem) Error() string { return p.Detail }
+
+// retry returns a copy of p that asks the client to try again after d.
+func (p *problem) retry(d time.Duration) *problem {
+	retried := *p
+	retried.retryAfter = d
+	return &retried
+}
+
+func (p *problem) response() response {
+	body, _ := json.Marshal(p) // strings and integers always encode
+	header := http.Header{"Content-Type": {"application/problem+json"}, "Cache-Control": {"no-store"}}
+	if p.retryAfter > 0 {
+		header.Set("Retry-After", strconv.Itoa(int(math.Ceil(p.retryAfter.Seconds()))))
+	}
+	if p.challenge != "" {
+		header.Set("WWW-Authenticate", p.challenge)
+	}
+
+	return response{Status: p.Status, Header: header, Text: string(body)}
+}
+
+// Reject is [worker.Reject] with an HTTP status from 400 to 599; the plain one is answered with 400.
+// The client gets code and detail. A handler that also serves a queue dead-letters the message.
+func Reject(status int, code, detail string) error {
+	if status < 400 || !validStatus(status) {
+		return worker.Reject(reason.InvalidEffects,
+			fmt.Errorf("workerhttp: Reject: the status is %d; use 400 to 599", status))
+	}
+	return worker.Reject(code, newProblem(status, code, detail))
+}
+
+// The details of a store's errors name tables, documents and settings, so they are only logged.
+var (
+	errUnauthenticated = newProblem(http.StatusUnauthorized, "Unauthenticated",
+		"The credentials or the signature are missing or wrong.")
+	errNoBearer = &problem{
+		Title:     http.StatusText(http.StatusUnauthorized),
+		Status:    http.StatusUnauthorized,
+		Code:      "Unauthenticated",
+		Detail:    "Send a valid bearer token in the Authorization header.",
+		challenge: "Bearer",
+	}
+	errEncoded = newProblem(http.StatusUnsupportedMediaType, reason.UnsupportedEncoding,
+		"Send the body without compression, and JSON as UTF-8.")
+	errIncomplete = newProblem(http.StatusBadRequest, "IncompleteBody",
+		"The body did not arrive whole and in time. Send the request again.")
+
+	errKeyReused = newProblem(http.StatusUnprocessableEntity, "KeyReused",
+		"The key was used for a different request. Use a new key.")
+	errInProgress = newProblem(http.StatusConflict, "InProgress",
+		"A request with this key is in progress. Retry with the same key.").retry(time.Second)
+	errInDoubt = newProblem(http.StatusConflict, reason.ClaimExpired,
+		"An attempt with this key was interrupted and may have taken effect. An operator must resolve it. "+
+			"Retry later with the same key, not with a new one.").retry(time.Minute)
+	errErased = newProblem(http.StatusGone, "Erased",
+		"The request was processed, and its response has since been erased.")
+
+	errUnavailable = newProblem(http.StatusServiceUnavailable, "Unavailable",
+		"The request may or may not have been processed. Retry with the same key.").retry(time.Second)
+	errTimeout = newProblem(http.StatusServiceUnavailable, reason.Timeout,
+		"The request may still be processed. Retry with the same key.").retry(time.Second)
+	errMisconfigured = newProblem(http.StatusInternalServerError, "Misconfigured",
+		"The route is not configured correctly. Its Validate method reports why.")
+)
+
+// problemOf returns the answer to an error of admission or of the committer.
+func problemOf(err error) *problem {
+	switch {
+	case errors.Is(err, worker.ErrKeyReused):
+		return errKeyReused
+	case errors.Is(err, worker.ErrRequestInProgress):
+		return errInProgress
+	case errors.Is(err, worker.ErrRequestInDoubt):
+		return errInDoubt
+	}
+
+	if p, ok := errors.AsType[*problem](err); ok {
+		return p
+	}
+	if rejected, ok := errors.AsType[*worker.RejectError](err); ok {
+		return rejection(rejected)
+	}
+	if refusal, ok := errors.AsType[*reason.Refusal](err); ok {
+		if refusal.Reason == reason.TooLarge {
+			return newProblem(http.StatusRequestEntityTooLarge, refusal.Reason, "Send a smaller request.")
+		}
+		return newProblem(http.StatusBadRequest, refusal.Reason, refusal.Detail)
+	}
+
+	if failed, ok := errors.AsType[*worker.FailedError](err); ok {
+		return failure(failed)
+	}
+	if later, ok := errors.AsType[*worker.RetryError](err); ok && later.After > 0 {
+		return errUnavailable.retry(later.After)
+	}
+	return errUnavailable
+}
+
+func rejection(e *worker.RejectError) *problem {
+	switch {
+	case e.Reason == reason.InvalidEffects:
+		return failure(&worker.FailedError{Reason: e.Reason})
+	case errors.Is(e, worker.ErrConditionFailed): // from OrReject, whose text names the document
+		return failure(&worker.FailedError{Reason: e.Reason, Err: worker.ErrConditionFailed})
+	}
+
+	return newProblem(http.StatusBadRequest, e.Reason, textfmt.ErrorText(e.Err))
+}
+
+func failure(e *worker.FailedError) *problem {
+	switch {
+	case errors.Is(e, worker.ErrConditionFailed):
+		return newProblem(http.StatusConflict, e.Reason,
+			"The request conflicts with stored data, such as a value that must be unique. Nothing was changed.")
+	case errors.Is(e, worker.ErrNotFound):
+		return newProblem(http.StatusNotFound, e.Reason, "The request's target does not exist. Nothing was changed.")
+	case errors.Is(e, worker.ErrInvalidValue):
+		return newProblem(http.StatusBadRequest, "InvalidValue",
+			"An ID or another value of the request cannot be stored. Check its length, range and characters.")
+	}
+
+	return newProblem(http.StatusInternalServerError, e.Reason,
+		"The service cannot process this request, and a retry will not help. Its log has the cause.")
+}

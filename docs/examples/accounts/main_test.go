@@ -33,13 +33,14 @@ func TestDebit_ExactAcrossWorkers(t *testing.T) {
 	t.Parallel()
 
 	const debits, amount, spare = 200, 7, 5
-	env := apptest.Start(t, nil, "WORKER_PARTITION=property:accountId")
+	env := apptest.Start(t, nil)
 	env.Put(fmt.Sprintf(`{"id":"acc-1","pk":"acc-1","balance":%d,"debits":0}`, debits*amount+spare))
 	var runs atomic.Int64
-	counted := program(worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+	counted := program
+	counted.Handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 		runs.Add(1)
-		return debit(ctx, m)
-	}))
+		return program.Handler.Handle(ctx, m)
+	})
 
 	send(env, "d", debits, amount)
 	workers := make([]*apptest.Worker, 8)

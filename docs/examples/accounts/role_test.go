@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/orderworker/orderworker/internal/fixture/role"
-	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
@@ -14,5 +13,5 @@ func TestProgram_RunsUnderTheDeployedRole(t *testing.T) {
 	env.Put(`{"id":"acc-1","pk":"acc-1","balance":100,"debits":0}`)
 	send(env, "d", 2, 10)
 
-	role.Verify(t, env, program(worker.HandlerFunc(debit)), role.BuiltInRole)
+	role.Verify(t, env, program, role.BuiltInRole)
 }

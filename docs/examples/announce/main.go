@@ -1,10 +1,9 @@
 // Command announce stores orders, and for each sends an event to a topic and a command to a queue.
-// The messages are committed with the order. Run it with WORKER_DESTINATIONS=order-events,stock.
+// The messages are committed with the order.
 package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"time"
 
@@ -16,10 +15,11 @@ func main() { app.Main(program()) }
 
 func program() app.Program {
 	return app.Program{
-		Name:    "announce",
-		Summary: "Store orders, announce them and reserve stock",
-		Handler: worker.HandlerFunc(accept),
-		Types:   []string{"order"},
+		Name:         "announce",
+		Summary:      "Store orders, announce them and reserve stock",
+		Handler:      worker.Typed(accept),
+		Types:        []string{"order"},
+		Destinations: []string{"order-events", "stock"},
 	}
 }
 
@@ -31,44 +31,23 @@ type order struct {
 	HoldMinutes uint16 `json:"holdMinutes,omitempty"`
 }
 
-// accept stores and announces an order. Keep the message names stable: receivers detect duplicates
-// by the MessageIds derived from them.
-func accept(_ context.Context, m worker.Message) (worker.Effects, error) {
-	var o order
-	if err := json.Unmarshal(m.Body, &o); err != nil || o.SKU == "" || o.Quantity < 1 {
+// accept stores and announces an order. Keep the subjects stable: receivers detect duplicates by
+// the MessageIds derived from them.
+func accept(_ context.Context, m worker.Message, o order) (worker.Effects, error) {
+	if o.SKU == "" || o.Quantity < 1 {
 		return worker.Effects{}, worker.Reject("InvalidOrder",
 			errors.New("an order has a sku and a quantity of at least 1"))
 	}
 
-	reserve, err := json.Marshal(o)
-	if err != nil {
-		return worker.Effects{}, err
-	}
-
 	effects := worker.Create(worker.Document{Type: "order", Content: m.Body}).Send(
-		worker.Outgoing{
-			Name:        "accepted",
-			To:          "order-events",
-			Subject:     "OrderAccepted",
-			ContentType: "application/json",
-			Body:        m.Body,
-		},
-		worker.Outgoing{
-			Name:        "reserve",
-			To:          "stock",
-			Subject:     "ReserveStock",
-			ContentType: "application/json",
-			Body:        reserve,
-		},
+		worker.JSONMessage("order-events", "OrderAccepted", o),
+		worker.JSONMessage("stock", "ReserveStock", o),
 	)
+
 	if o.HoldMinutes > 0 {
-		effects = effects.Send(worker.Outgoing{
-			Name:        "release",
-			To:          "stock",
-			Subject:     "ReleaseUnlessPaid",
-			Body:        reserve,
-			ScheduledAt: m.EnqueuedAt.Add(time.Duration(o.HoldMinutes) * time.Minute),
-		})
+		release := worker.JSONMessage("stock", "ReleaseUnlessPaid", o)
+		release.ScheduledAt = m.EnqueuedAt.Add(time.Duration(o.HoldMinutes) * time.Minute)
+		effects = effects.Send(release)
 	}
 	if m.ReplyTo != "" { // a request that is repeated within the hour gets the same reply
 		effects = effects.Send(worker.Reply(m, []byte(`{"accepted":true}`))).ReplayReply(time.Hour)

@@ -31,7 +31,7 @@ func newShop(t *testing.T) *apptest.Env {
 		o.Config = strings.NewReader(entities)
 		o.Queue = "orders"
 		o.Adjust = func(q *servicebus.Queue) { q.LockDuration = 5 * time.Second }
-	}, "WORKER_DESTINATIONS=order-events,stock,replies", "WORKER_OUTBOX_EVERY=1s", "WORKER_OUTBOX_AFTER=10s")
+	}, "WORKER_DESTINATIONS=replies", "WORKER_OUTBOX_EVERY=1s", "WORKER_OUTBOX_AFTER=10s")
 }
 
 // messageIDs returns the IDs of an entity's messages, without consecutive duplicates.
@@ -65,8 +65,8 @@ func TestAnnounce_SendsEventAndCommand(t *testing.T) {
 	env.WaitUntilSettled(time.Minute)
 	w.Stop()
 
-	require.Equal(t, []string{"o-1~part.accepted"}, messageIDs(t, env, audit))
-	require.Equal(t, []string{"o-1~part.reserve"}, messageIDs(t, env, "stock"))
+	require.Equal(t, []string{"o-1~part.OrderAccepted"}, messageIDs(t, env, audit))
+	require.Equal(t, []string{"o-1~part.ReserveStock"}, messageIDs(t, env, "stock"))
 	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "No messages are waiting") })
 }
 
@@ -117,8 +117,8 @@ func TestAnnounce_SurvivesKill(t *testing.T) {
 			env.Work(program())
 			env.WaitUntilSettled(time.Minute)
 
-			require.Equal(t, []string{"o-1~part.accepted"}, messageIDs(t, env, audit))
-			require.Equal(t, []string{"o-1~part.reserve"}, messageIDs(t, env, "stock"))
+			require.Equal(t, []string{"o-1~part.OrderAccepted"}, messageIDs(t, env, audit))
+			require.Equal(t, []string{"o-1~part.ReserveStock"}, messageIDs(t, env, "stock"))
 		})
 	}
 }
@@ -142,7 +142,7 @@ func TestAnnounce_OperatorSendsOutbox(t *testing.T) {
 
 	require.NoError(t, env.Services.Broker.SetStatus("stock", servicebus.Active))
 	require.Contains(t, env.Run(program(), "outbox", "send", "--execute", "--reason", "ticket 4711"), "1 sent")
-	require.Equal(t, []string{"o-1~part.reserve"}, messageIDs(t, env, "stock"))
+	require.Equal(t, []string{"o-1~part.ReserveStock"}, messageIDs(t, env, "stock"))
 
 	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "No messages are waiting") })
 	require.Regexp(t, `send-outbox.*o-.*ticket 4711`, env.Run(program(), "deadletter", "log"))

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app"
@@ -33,7 +32,7 @@ type orders struct {
 // the carrier is not called again once the order is stored.
 func (h orders) Handle(ctx context.Context, m worker.Message) (worker.Effects, error) {
 	if err := h.register(ctx, m.MessageID); err != nil {
-		return worker.Effects{}, fmt.Errorf("the carrier: %w", err)
+		return worker.Effects{}, worker.Unavailable("carrier", err)
 	}
 	return worker.Create(worker.Document{Type: "order", Content: m.Body}), nil
 }

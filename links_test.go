@@ -50,12 +50,12 @@ func TestLinks_DetectBrokenTargets(t *testing.T) {
 	t.Parallel()
 
 	for target, want := range map[string]string{
-		"docs/releases.md":                  "",
-		"docs/releases.md#making-a-release": "",
-		"https://example.com/none":          "",
-		"docs":                              "",
-		"docs/none.md":                      "no such file",
-		"docs/releases.md#none":             "no such heading",
+		"docs/releases.md":               "",
+		"docs/releases.md#compatibility": "",
+		"https://example.com/none":       "",
+		"docs":                           "",
+		"docs/none.md":                   "no such file",
+		"docs/releases.md#none":          "no such heading",
 	} {
 		require.Equal(t, want, linkProblem(t, "README.md", target), target)
 	}

@@ -86,7 +86,7 @@ func (c *Cosmos) inboxSettings() []Setting {
 			Variable: "WORKER_READ_MARKERS",
 			Flag:     "read-markers",
 			Value:    flagvalue.Bool(&c.ReadMarkers),
-			Help: "also look for the markers of release 2d238b6, at one request per commit; empty follows " +
+			Help: "also look for the markers of the first release, at one request per commit; empty follows " +
 				"WORKER_INBOX_RECORD",
 		},
 	}

@@ -12,8 +12,8 @@
 //	}
 //
 // Connections are in memory, so tests can run inside or outside a testing/synctest bubble. Inject
-// failures through the Faults field of [Env.Services]. To test a handler without a broker, see
-// package handlertest.
+// failures through the Faults field of [Env.Services]. To test a program of package app, use
+// apptest.Test instead.
 package workertest
 
 import (

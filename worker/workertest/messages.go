@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"github.com/orderworker/orderworker/internal/settled"
 )
 
 // Send sends a message with the given MessageId and body.
@@ -42,30 +44,12 @@ func (e *Env) send(ctx context.Context, messages []*azservicebus.Message) error 
 	return nil
 }
 
-const pollInterval = 5 * time.Millisecond
-
 // WaitUntilSettled waits until every message is completed or dead-lettered. It fails the test if
 // that takes longer than limit.
 func (e *Env) WaitUntilSettled(limit time.Duration) {
 	e.t.Helper()
-	deadline := time.Now().Add(limit)
-	poll := time.NewTicker(pollInterval)
-	defer poll.Stop()
-
-	for ; ; <-poll.C {
-		c, err := e.Services.Broker.Counts(e.Services.Queue.Name)
-		if err != nil {
-			e.t.Fatalf("workertest: %v", err)
-		}
-
-		left := c.Active + c.Locked + c.Deferred + c.Scheduled
-		if left == 0 {
-			return
-		}
-		if time.Now().After(deadline) {
-			e.t.Fatalf("workertest: after %v, %d messages are still on the queue: %+v", limit, left, c)
-			return
-		}
+	if err := settled.Wait(e.Services, limit, func() bool { return false }); err != nil {
+		e.t.Fatalf("workertest: %v", err)
 	}
 }
 

@@ -38,6 +38,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/settled"
 	"github.com/orderworker/orderworker/testenv"
 	"github.com/orderworker/orderworker/worker/app"
 	"github.com/orderworker/orderworker/worker/workertest"
@@ -175,32 +176,12 @@ func (w *Worker) Stop() map[string]int {
 	return counts(w.stdout.Bytes())
 }
 
-const pollInterval = 5 * time.Millisecond
-
 // WaitUntilSettled waits until every message is completed or dead-lettered. It fails the test if
 // that takes longer than limit, or as soon as a worker of [Env.Work] has failed.
 func (e *Env) WaitUntilSettled(limit time.Duration) {
 	e.t.Helper()
-	deadline := time.Now().Add(limit)
-	poll := time.NewTicker(pollInterval)
-	defer poll.Stop()
-
-	for ; ; <-poll.C {
-		c, err := e.Services.Broker.Counts(e.Services.Queue.Name)
-		left := c.Active + c.Locked + c.Deferred + c.Scheduled
-
-		switch {
-		case err != nil:
-			e.t.Fatalf("apptest: %v", err)
-		case left == 0:
-		case e.workerFailed.Load():
-			e.t.Fatalf("apptest: a worker has failed, and %d messages are still on the queue: %+v", left, c)
-		case time.Now().After(deadline):
-			e.t.Fatalf("apptest: after %v, %d messages are still on the queue: %+v%s", limit, left, c, e.childExits())
-		default:
-			continue
-		}
-		return
+	if err := settled.Wait(e.Services, limit, e.workerFailed.Load); err != nil {
+		e.t.Fatalf("apptest: %v%s", err, e.childExits())
 	}
 }
 

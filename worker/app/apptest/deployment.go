@@ -2,8 +2,8 @@ package apptest
 
 import (
 	"context"
+	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -29,18 +29,19 @@ type reporter interface {
 
 // A deployment is a program with its emulators, from the start of a test to its end.
 type deployment struct {
-	t        reporter
-	program  app.Program
-	settings []string
-	stalls   *stallWatch
+	t       reporter
+	program app.Program
+	stalls  *stallWatch
 
-	endpoint string
-	services *testenv.Env
-	sources  []*source
-	timeline *timeline
-	outgoing *outgoing
-	process  *process // nil while the program is stopped
-	routes   atomic.Pointer[pipeListener]
+	variables []string
+	flags     []string
+	endpoint  string
+	services  *testenv.Env
+	sources   []*source
+	timeline  *timeline
+	outgoing  *outgoing
+	process   *process // nil while the program is stopped
+	routes    atomic.Pointer[pipeListener]
 }
 
 // A process is one execution of the run command.
@@ -54,13 +55,28 @@ type process struct {
 // accounts numbers the emulated accounts, because azcosmos keeps caches for each endpoint.
 var accounts atomic.Uint32
 
+// configure adds variables and flags.
+func (d *deployment) configure(settings []string) {
+	d.t.Helper()
+	for _, s := range settings {
+		switch {
+		case strings.HasPrefix(s, "--"):
+			d.flags = append(d.flags, s)
+		case strings.Contains(s, "="):
+			d.variables = append(d.variables, s)
+		default:
+			d.fatalf("the setting %q has neither the form NAME=value nor --name=value", s)
+		}
+	}
+}
+
 // create reads the settings, and creates the emulators and the schema that they call for.
 func (d *deployment) create(adjust func(*testenv.Options), present time.Time) {
 	d.t.Helper()
 
 	// Keys are accepted for loopback addresses only. No socket is opened.
 	n := accounts.Add(1)
-	d.endpoint = "http://" + netip.AddrFrom4([4]byte{127, 1 + byte(n>>16), byte(n >> 8), byte(n)}).String() //nolint:gosec // splits n
+	d.endpoint = fmt.Sprintf("http://127.%d.%d.%d", 1+n>>16, n>>8&255, n&255)
 
 	d.command(&harness.Harness{Plan: func(all []settings.Values) {
 		for _, v := range all {
@@ -115,7 +131,7 @@ func (d *deployment) start() {
 
 	ctx = harness.With(simtime.With(ctx), d.harness())
 	in := app.Process{
-		Args:    []string{"run"},
+		Args:    slices.Concat([]string{"run"}, d.flags),
 		Environ: d.environ(),
 		Stdin:   strings.NewReader(""),
 		Stdout:  d.timeline,
@@ -168,7 +184,7 @@ func (d *deployment) command(h *harness.Harness, args ...string) string {
 
 	var stdout, stderr lockedBuffer
 	code := app.Run(harness.With(simtime.With(d.t.Context()), h), d.program, app.Process{
-		Args:    args,
+		Args:    slices.Concat(args, d.flags),
 		Environ: d.environ(),
 		Stdin:   strings.NewReader(""),
 		Stdout:  &stdout,
@@ -206,7 +222,7 @@ func (d *deployment) environ() []string {
 	}
 
 	// These come last, because the health endpoints would need a socket and the timeline reads JSON.
-	return slices.Concat(environ, d.settings, []string{"WORKER_HEALTH_ADDRESS=off", "WORKER_LOG_FORMAT=json"})
+	return slices.Concat(environ, d.variables, []string{"WORKER_HEALTH_ADDRESS=off", "WORKER_LOG_FORMAT=json"})
 }
 
 func (d *deployment) sourceNamed(name string) *source {

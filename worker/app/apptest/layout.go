@@ -132,7 +132,7 @@ func entities(sources []*source) *servicebus.Config {
 		for _, name := range s.values.Worker.Outbox.Destinations {
 			isQueue := func(q servicebus.Queue) bool { return strings.EqualFold(q.Name, name) }
 			if !slices.ContainsFunc(c.Queues, isQueue) && topicIndex(c, name) < 0 {
-				c.Queues = append(c.Queues, servicebus.Queue{Name: name, DefaultMessageTimeToLive: s.values.MessageTTL()})
+				c.Queues = append(c.Queues, servicebus.Queue{Name: name, DefaultMessageTimeToLive: servicebus.Forever})
 			}
 		}
 	}

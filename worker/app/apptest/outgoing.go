@@ -116,7 +116,11 @@ func (o *outgoing) all() []*sentMessage {
 	return slices.Clone(o.messages)
 }
 
-func (o *outgoing) count() int { return len(o.all()) }
+func (o *outgoing) count() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.messages)
+}
 
 func (o *outgoing) unasserted() []*sentMessage {
 	return slices.DeleteFunc(o.all(), func(m *sentMessage) bool { return m.asserted })

@@ -2,10 +2,10 @@ package apptest
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/orderworker/orderworker/internal/jsonmatch"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 )
@@ -148,12 +148,12 @@ func (r *Result) status() status {
 
 	sequence, found := r.sequence(events)
 	if !found {
-		return status{state: notReceived, detail: "it may be scheduled, filtered, or behind another message of " +
-			"its session. The program receives from " + s.values.Broker.Queue}
+		return status{state: notReceived, detail: "it may be scheduled, filtered, dropped by duplicate detection, " +
+			"or behind another message of its session. The program receives from " + s.values.Broker.Queue}
 	}
 
-	// The broker also dead-letters by itself.
-	dead, _ := broker.Messages(s.values.Broker.Queue + "/$DeadLetterQueue") // the worker has started, so it exists
+	// The broker also dead-letters by itself. The worker has started, so the queue exists.
+	dead, _ := broker.Messages(s.values.Broker.Queue + "/$DeadLetterQueue")
 	for _, m := range dead {
 		if m.Sequence == sequence {
 			return status{deadLettered, m.DeadLetterReason, m.DeadLetterErrorDescription}
@@ -199,7 +199,7 @@ func (r *Result) sequence(events []worker.Event) (sequence int64, found bool) {
 // explain returns the error or else the detail of an event.
 func explain(e worker.Event) string {
 	if e.Err != nil {
-		return fmt.Sprint(e.Err)
+		return textfmt.ErrorText(e.Err)
 	}
 	return e.Detail
 }

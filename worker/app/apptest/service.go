@@ -28,7 +28,8 @@ type Service struct {
 }
 
 // Test runs f against p as it is deployed, on the emulators and in simulated time. Each setting has
-// the form NAME=value. The emulators follow the settings:
+// the form NAME=value, or --name=value for one of [app.Program.Flags]. The emulators follow the
+// settings:
 //
 //   - The program receives from SERVICEBUS_QUEUE, which is orders unless a setting or
 //     [app.Program.Defaults] changes it, or from its subscription.
@@ -62,7 +63,8 @@ func TestWith(
 		t.Helper()
 		stalls.enter()
 
-		d := &deployment{t: t, program: p, settings: settings, stalls: stalls}
+		d := &deployment{t: t, program: p, stalls: stalls}
+		d.configure(settings)
 		d.create(adjust, present)
 		t.Cleanup(d.remove)
 		d.start()
@@ -137,7 +139,7 @@ func (s *Service) Restart(settings ...string) {
 	d.t.Helper()
 
 	d.stop()
-	d.settings = slices.Concat(d.settings, settings)
+	d.configure(settings)
 	d.timeline.note("restarted")
 	d.start()
 }
@@ -148,8 +150,8 @@ func (s *Service) Run(args ...string) string {
 	d := s.deployment
 	d.t.Helper()
 
-	if s.source.name != "" && !slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "--source") }) {
-		args = append([]string{"--source=" + s.source.name}, args...)
+	if s.source.name != "" {
+		args = slices.Concat([]string{"--source=" + s.source.name}, args)
 	}
 
 	output := d.command(d.harness(), args...)

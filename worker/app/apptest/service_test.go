@@ -3,6 +3,7 @@ package apptest
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -309,6 +310,44 @@ func TestTestWith_ChangesContainer(t *testing.T) {
 		s.ThenDocument("count", `{"store":"berlin"}`)
 		s.Advance(31 * day)
 		s.ThenNoDocument("count")
+	})
+}
+
+func TestService_UsesHierarchicalKey(t *testing.T) {
+	t.Parallel()
+	p := tickets()
+	p.Partition = admission.MustParsePartitionSource("number:property:tenant,string:body:/store")
+
+	Test(t, p, func(_ *testing.T, s *Service) {
+		s.Given(`{"id":"count","tenant":7,"store":"berlin","Add":1}`, `{"id":"count","tenant":8,"store":"berlin"}`)
+		s.WhenMessage(Message{ID: "m1", Subject: "Add", Body: berlin, Properties: map[string]any{"tenant": 7}}).
+			ThenOutcome(`{"n":2}`)
+		s.ThenDocument("count", `{"tenant":7,"Add":2}`)
+	})
+}
+
+func TestService_ReprocessesWithProgramFlags(t *testing.T) {
+	t.Parallel()
+	var open bool
+
+	p := tickets()
+	p.Flags = func(flags *flag.FlagSet) { flags.BoolVar(&open, "open", false, "sell tickets") }
+	p.Setup = func(context.Context, *app.Env) (worker.Handler, error) {
+		if open {
+			return nil, nil
+		}
+		return worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
+			return worker.Effects{}, worker.Reject("Closed", errors.New("sales have not begun"))
+		}), nil
+	}
+
+	Test(t, p, func(_ *testing.T, s *Service) {
+		s.When("m1", "Remind", berlin).ThenDeadLettered("Closed")
+
+		s.Restart("--open")
+		s.Run("deadletter", "reprocess", "1", "--reason", "sales have begun")
+		s.ThenSent("mail", "Promised", berlin)
+		s.ThenDocument("count", `{"Remind":1,"Reminder":1}`)
 	})
 }
 

@@ -33,7 +33,7 @@ func Server(t *testing.T, h http.Handler) (url string) {
 }
 
 // stallLimit is how long, in real time, a socket may hold up simulated time.
-const stallLimit = 20 * time.Second
+const stallLimit = 30 * time.Second
 
 const stallAdvice = "apptest: simulated time has stopped, because a goroutine of the test is waiting on a real " +
 	"socket. Start fake HTTP servers with apptest.Server, before apptest.Test. To test a program that keeps " +
@@ -62,12 +62,12 @@ func (w *stallWatch) progress() { w.moved.Store(true) }
 func (w *stallWatch) stop() { close(w.done) }
 
 func (w *stallWatch) watch() {
-	const checks = 4 // one may fall on a short read, or follow a pause in a debugger
+	const checks = 6 // a few may fall on short reads, or follow a pause in a debugger
 
 	ticker := time.NewTicker(stallLimit / checks)
 	defer ticker.Stop()
 
-	for stalled := 0; ; {
+	for stalled, previous := 0, ""; ; {
 		select {
 		case <-w.done:
 			return
@@ -79,10 +79,13 @@ func (w *stallWatch) watch() {
 			reader = socketReader(stacks(true), *bubble)
 		}
 
-		switch stalled++; {
-		case reader == "":
+		if reader != previous {
+			previous = reader
 			stalled = 0
-		case stalled == checks:
+		}
+
+		stalled++
+		if reader != "" && stalled == checks {
 			panic(stallAdvice + reader)
 		}
 	}

@@ -58,7 +58,8 @@ func (l *timeline) observe(source string, e worker.Event) {
 		return
 	}
 
-	words := []string{source, e.MessageID, string(e.Kind), e.Reason, clip(explain(e)), e.Stack}
+	explanation := strings.TrimPrefix(explain(e), e.Reason+": ")
+	words := []string{source, e.MessageID, string(e.Kind), e.Reason, clip(explanation), e.Stack}
 	l.note("%s", strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), " "))
 }
 

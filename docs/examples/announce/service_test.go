@@ -1,0 +1,20 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/worker/app/apptest"
+)
+
+func TestAnnounce_SchedulesRelease(t *testing.T) {
+	t.Parallel()
+	apptest.Test(t, program(), func(t *testing.T, s *apptest.Service) {
+		s.When("o-1", "", `{"sku":"chair","quantity":4,"holdMinutes":15}`).ThenCommitted()
+
+		release := s.ThenSent("stock", "ReleaseUnlessPaid", `{"sku":"chair"}`)
+		require.WithinDuration(t, time.Now().Add(15*time.Minute), release.ScheduledAt, time.Second)
+	}, "WORKER_DESTINATIONS=order-events,stock")
+}

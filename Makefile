@@ -16,7 +16,7 @@ PURE = . ./infra/... ./internal/body ./internal/brokerfault ./internal/capacity 
 	./internal/cosmos/... ./internal/jsonmerge ./internal/messagejson ./internal/partitionkey \
 	./internal/textfmt ./internal/tokenerror ./internal/userfile ./testenv/internal/sqlrule \
 	./worker/admission ./worker/app/internal/flagvalue ./worker/app/internal/settings \
-	./worker/identity ./worker/internal/policy ./worker/reason
+	./worker/identity ./worker/internal/policy ./worker/reason ./internal/jsonmatch
 CONCURRENT = $(filter-out $(shell $(GO) list -e $(PURE)),$(shell $(GO) list ./...))
 
 # STORE selects the store of run, env and torture. The worker for PostgreSQL is the billing example.

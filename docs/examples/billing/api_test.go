@@ -1,59 +1,30 @@
 package main
 
 import (
-	"io"
-	"net"
 	"net/http"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/pgstore/pgtest"
+	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
 func TestPostInvoice_AnswersRepeatsAlike(t *testing.T) {
 	t.Parallel()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	address := listener.Addr().String()
-	require.NoError(t, listener.Close())
-	_, queries := start(t, "STOREFRONT_TOKEN=secret", "WORKER_HTTP_ADDRESS="+address)
-
-	post := func(token, key, cents string) (status int, body string) {
-		order := strings.NewReader(`{"orderId":"1","customerId":"ada","cents":` + cents + `}`)
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/invoices", order)
-		require.NoError(t, err)
-		r.Header.Set("Authorization", "Bearer "+token)
-		r.Header.Set("Idempotency-Key", key)
-
-		response, err := http.DefaultClient.Do(r)
-		if err != nil {
-			return 0, err.Error()
+	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+		post := func(token, key, cents string) *apptest.Response {
+			order := `{"orderId":"1","customerId":"ada","cents":` + cents + `}`
+			return s.WhenRequest("POST /invoices", order, "Authorization: Bearer "+token, "Idempotency-Key: "+key)
 		}
-		defer response.Body.Close()
 
-		text, err := io.ReadAll(response.Body)
-		require.NoError(t, err)
-		return response.StatusCode, string(text)
-	}
+		for range 2 {
+			post("secret", "k1", "4000").ThenStatus(http.StatusCreated).ThenBody(`{"number":1,"cents":4000}`)
+		}
+		post("wrong", "k1", "4000").ThenStatus(http.StatusUnauthorized)
+		post("secret", "k1", "5000").ThenStatus(http.StatusUnprocessableEntity)
+		post("secret", "k2", "0").ThenStatus(http.StatusBadRequest)
 
-	require.Eventually(t, func() bool {
-		status, _ := post("wrong", "k1", "4000")
-		return status == http.StatusUnauthorized
-	}, time.Minute, 20*time.Millisecond)
-
-	for range 2 {
-		status, body := post("secret", "k1", "4000")
-		require.Equal(t, http.StatusCreated, status, body)
-		require.JSONEq(t, `{"number":1,"orderId":"1","customerId":"ada","cents":4000}`, body)
-	}
-
-	status, body := post("secret", "k1", "5000")
-	require.Equal(t, http.StatusUnprocessableEntity, status, body)
-	status, body = post("secret", "k2", "0")
-	require.Equal(t, http.StatusBadRequest, status, body)
-
-	balance, err := queries.GetBalance(t.Context(), "ada")
-	require.NoError(t, err)
-	require.EqualValues(t, 4000, balance)
+		require.EqualValues(t, 4000, balance(t, s, "ada"))
+	}, pgtest.Setting(t, schema), "STOREFRONT_TOKEN=secret")
 }

@@ -1,51 +1,50 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/pgstore/pgtest"
+	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-func TestBilling_SendsInvoicedEvent(t *testing.T) {
+func TestBilling_AddsUpOverTime(t *testing.T) {
 	t.Parallel()
-	env, _ := start(t)
+	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+		const month = 30 * 24 * time.Hour
 
-	env.Send("m1", `{"orderId":"1","customerId":"ada","cents":4000}`)
-	env.WaitUntilSettled(time.Minute)
+		s.When("m1", "OrderPlaced", `{"orderId":"1","customerId":"ada","cents":4000}`).ThenCommitted()
+		later := s.WhenMessage(apptest.Message{
+			ID:          "m2",
+			Body:        `{"orderId":"2","customerId":"ada","cents":250}`,
+			ScheduledAt: time.Now().Add(month),
+		})
 
-	events, err := env.Services.Broker.Messages("invoices")
-	require.NoError(t, err)
-	require.Len(t, events, 1)
-	require.Equal(t, "Invoiced", *events[0].Message.Properties.Subject)
-	require.JSONEq(t, `{"number":1,"orderId":"1","customerId":"ada","cents":4000}`,
-		string(bytes.Join(events[0].Message.Data, nil)))
+		s.Restart()
+		require.EqualValues(t, 4000, balance(t, s, "ada"))
+
+		s.Advance(month)
+		later.ThenCommitted().ThenOutcome(`{"number":2,"orderId":"2","customerId":"ada","cents":250}`)
+		require.EqualValues(t, 4250, balance(t, s, "ada"))
+	}, pgtest.Setting(t, schema))
 }
 
 func TestBilling_RejectsBadOrders(t *testing.T) {
 	t.Parallel()
-	env, queries := start(t)
+	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+		overflow := fmt.Sprintf(`{"orderId":"4","customerId":"ada","cents":%d}`, int64(math.MaxInt64))
 
-	env.Send("accepted", `{"orderId":"1","customerId":"ada","cents":999000}`)
-	env.WaitUntilSettled(time.Minute)
-	env.Send("no-id", `{"customerId":"ada","cents":1}`)
-	env.Send("negative", `{"orderId":"2","customerId":"ada","cents":-1}`)
-	env.Send("over", `{"orderId":"3","customerId":"ada","cents":1001}`)
-	env.Send("overflow", fmt.Sprintf(`{"orderId":"4","customerId":"ada","cents":%d}`, int64(math.MaxInt64)))
-	env.WaitUntilSettled(time.Minute)
+		s.When("accepted", "", `{"orderId":"1","customerId":"ada","cents":999000}`).ThenCommitted()
+		s.When("no-id", "", `{"customerId":"ada","cents":1}`).ThenDeadLettered("InvalidOrder")
+		s.When("negative", "", `{"orderId":"2","customerId":"ada","cents":-1}`).ThenDeadLettered("InvalidOrder")
+		s.When("over", "", `{"orderId":"3","customerId":"ada","cents":1001}`).ThenDeadLettered("OverCreditLimit")
+		s.When("overflow", "", overflow).ThenDeadLettered("OverCreditLimit")
 
-	reasons := map[string]string{}
-	for _, d := range env.DeadLetters() {
-		reasons[d.MessageID] = d.Reason
-	}
-	require.Equal(t, map[string]string{
-		"no-id": "InvalidOrder", "negative": "InvalidOrder", "over": "OverCreditLimit", "overflow": "OverCreditLimit",
-	}, reasons)
-
-	balance, err := queries.GetBalance(t.Context(), "ada")
-	require.NoError(t, err)
-	require.EqualValues(t, 999000, balance)
+		require.EqualValues(t, 999000, balance(t, s, "ada"))
+		require.Contains(t, s.Run("deadletter", "list"), "OverCreditLimit")
+	}, pgtest.Setting(t, schema))
 }

@@ -3,45 +3,33 @@ package main
 import (
 	_ "embed"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/docs/examples/billing/db"
 	"github.com/orderworker/orderworker/pgstore/pgtest"
-	"github.com/orderworker/orderworker/testenv"
-	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker/app/apptest"
+	"github.com/orderworker/orderworker/worker/app/pgapp"
 )
 
 //go:embed schema.sql
 var schema string
 
-// start runs the program with a broker and a database of its own.
-func start(t *testing.T, settings ...string) (*apptest.Env, *db.Queries) {
-	pool := pgtest.Store(t, schema).Pool()
-	env := apptest.Start(t, func(o *testenv.Options) {
-		o.Entities = &servicebus.Config{Queues: []servicebus.Queue{
-			{Name: "orders", DefaultMessageTimeToLive: time.Hour},
-			{Name: "invoices"},
-		}}
-	}, append(settings, "POSTGRES_URL="+pool.Config().ConnString())...)
-
-	env.Work(program)
-	return env, db.New(pool)
-}
-
 func TestBilling_InvoicesEachOrderOnce(t *testing.T) {
 	t.Parallel()
-	env, queries := start(t)
+	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+		const order = `{"orderId":"1","customerId":"ada","cents":4000}`
+		s.When("m1", "OrderPlaced", order).ThenCommitted()
+		s.When("m1", "OrderPlaced", order).ThenDuplicate()
 
-	env.Send("m1", `{"orderId":"1","customerId":"ada","cents":4000}`)
-	env.Send("m1", `{"orderId":"1","customerId":"ada","cents":4000}`)
-	env.Send("m2", `{"orderId":"2","customerId":"ada","cents":250}`)
-	env.WaitUntilSettled(time.Minute)
+		s.ThenSent("invoices", "Invoiced", `{"number":1,"orderId":"1","customerId":"ada","cents":4000}`)
+		s.ThenNothingElseSent()
+		require.EqualValues(t, 4000, balance(t, s, "ada"))
+	}, pgtest.Setting(t, schema))
+}
 
-	balance, err := queries.GetBalance(t.Context(), "ada")
+func balance(t *testing.T, s *apptest.Service, customer string) int64 {
+	cents, err := db.New(pgapp.Pool(s.Env())).GetBalance(t.Context(), customer)
 	require.NoError(t, err)
-	require.EqualValues(t, 4250, balance)
-	require.Empty(t, env.DeadLetters())
+	return cents
 }

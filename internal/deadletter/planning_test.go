@@ -29,7 +29,7 @@ func TestPlan_LeavesOutRejectionsAndClaimsByDefault(t *testing.T) {
 		"rejection not settled": {declined, reason.MaxDeliveryCountExceeded, "recorded", 0},
 		"rejected in doubt":     {lost, "Declined", "The handler rejected", 0},
 		"rejected then applied": {nil, "Declined", "was applied", 1},
-		"in doubt":              {lost, reason.ClaimExpired, "may or may not", 0},
+		"in doubt":              {lost, reason.ClaimExpired, "may have succeeded", 0},
 		"document exists":       {errTest, reason.DocumentConflict, "already existed", 0},
 	} {
 		for _, policy := range []worker.ClaimPolicy{worker.Intervene, worker.TakeOver} {

@@ -47,7 +47,7 @@ const (
 	discardsUnapplied   = "This message was never applied. Discarding it means that it has no effect."
 	repeatsCall         = "An earlier attempt may have made its external call, and this could repeat it."
 	discardsCalls       = "Its external calls may have been made, but its [[documents]] will never be stored."
-	callInDoubt         = "Its external call may or may not have succeeded. {detail}"
+	callInDoubt         = "Its external call may or may not have succeeded."
 	callsRecorded       = "Its completed external calls are recorded, so reprocessing does not repeat them."
 )
 
@@ -120,7 +120,7 @@ var rules = [...]rule{
 		kind:       ClaimExpired,
 		first:      Resolve,
 		judged:     worker.ClaimExpired,
-		meaning:    "An attempt was interrupted, and its external call may or may not have succeeded. {detail}",
+		meaning:    "An attempt was interrupted. {in doubt}",
 		repeatRisk: repeatsCall,
 		discard:    Offer{Warning: discardsCalls},
 	},
@@ -135,7 +135,7 @@ var rules = [...]rule{
 		kind:       ClaimExpired,
 		obstacle:   HandlerRejected,
 		first:      Resolve,
-		meaning:    "The handler rejected this message. " + callInDoubt,
+		meaning:    "The handler rejected this message. {in doubt}",
 		repeatRisk: repeatsCall,
 		discard:    Offer{Warning: discardsCalls},
 	},
@@ -156,7 +156,7 @@ var rules = [...]rule{
 		kind:       ClaimExpired,
 		obstacle:   DocumentExists,
 		first:      Resolve,
-		meaning:    "One of the documents that this message creates already existed. " + callInDoubt,
+		meaning:    "One of the documents that this message creates already existed. {in doubt}",
 		repeatRisk: repeatsCall,
 		discard:    Offer{Warning: discardsCalls},
 	},
@@ -304,6 +304,7 @@ func (v Verdict) fill(text, doing string) string {
 	replacer := strings.NewReplacer(
 		"{doing}", doing,
 		"{since}", since,
+		"{in doubt}", cmp.Or(v.Detail, callInDoubt),
 		"{where}", v.where(),
 		"{missing}", optional(": %s", strings.Join(v.MissingParts, ", ")),
 		"{program}", cmp.Or(v.Program, "another program"),

@@ -119,7 +119,7 @@ func (c config) writeOutboxTable(out io.Writer, outboxes []worker.Unsent, limit 
 		return err
 	}
 
-	rows := [][]any{{"AGE", c.fill("[[DOCUMENT ID]]"), "PARTITION", "MESSAGES", "TO", "ATTEMPTS", "CAUSE"}}
+	rows := [][]any{{"AGE", c.fill("[[DOCUMENT ID]]"), "PARTITION", "MESSAGES", "TO", "ATTEMPTS", "SENT BY", "CAUSE"}}
 	for _, u := range outboxes {
 		rows = append(rows, []any{
 			u.Age.Round(time.Second),
@@ -128,6 +128,7 @@ func (c config) writeOutboxTable(out io.Writer, outboxes []worker.Unsent, limit 
 			len(u.Messages),
 			cell(destinations(u), 60),
 			u.Attempts,
+			cell(deadletter.Readable(u.DocumentID), 60),
 			cell(outboxCause(u), 120),
 		})
 	}
@@ -175,6 +176,7 @@ Exit codes: 0 found, 1 the store cannot be read, 2 invalid settings or arguments
 
 func (c config) writeOutbox(out io.Writer, u worker.Unsent) error {
 	writeFields(out, [][2]string{
+		{"sent by", deadletter.Readable(u.DocumentID)},
 		{c.fill("[[document id]]"), u.DocumentID},
 		{"partition", u.Partition},
 		{"state", outboxState(u)},

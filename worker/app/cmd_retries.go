@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
@@ -106,9 +107,9 @@ func writeRetries(out io.Writer, found []worker.Retry) error {
 	for _, r := range found {
 		rows = append(rows, []any{
 			r.SequenceNumber,
-			cell(r.MessageID, 40),
+			cell(deadletter.ReadableMessageID(r.MessageID), 40),
 			compactAge(r.FirstFailure, time.Now()),
-			formatTime(r.Due),
+			dueText(r),
 			cell(r.Cause, 20),
 			cell(cmp.Or(r.Dependency, "-"), 20),
 			cell(r.Detail, 80),
@@ -116,6 +117,14 @@ func writeRetries(out io.Writer, found []worker.Retry) error {
 	}
 
 	return writeTable(out, rows)
+}
+
+// dueText is a short form of [deadletter.RetryTime], since the dependency has its own column.
+func dueText(r worker.Retry) string {
+	if r.Dependency != "" {
+		return "on recovery"
+	}
+	return formatTime(r.Due)
 }
 
 func newRetriesNow(sys system) *cobra.Command {

@@ -127,8 +127,8 @@ func (l *lister) table(ctx context.Context) error {
 		for _, n := range deadletter.Notices(m, l.Settings(), l.now) {
 			notes = append(notes, n.Kind)
 		}
-		line(m.Sequence, item.Verdict.Kind, cell(m.Reason(), 26), compactAge(m.EnqueuedAt, l.now), cell(id, 38),
-			cell(m.Subject(), 20), joinStrings(notes, ", "))
+		line(m.Sequence, item.Verdict.Kind, cell(m.Reason(), 26), compactAge(m.EnqueuedAt, l.now),
+			cell(deadletter.ReadableMessageID(id), 38), cell(m.Subject(), 20), joinStrings(notes, ", "))
 		return nil
 	})
 	if err != nil {

@@ -75,7 +75,7 @@ func writeLog(ctx context.Context, out io.Writer, journal deadletter.Journal, q 
 				e.State,
 				e.Result,
 				e.Verdict,
-				cell(cmp.Or(e.MessageID, e.DocumentID), 40),
+				cell(cmp.Or(deadletter.ReadableMessageID(e.MessageID), deadletter.Readable(e.DocumentID)), 40),
 				why,
 			},
 		)

@@ -120,7 +120,7 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 
 	var b strings.Builder
 	fmt.Fprintf(&b, "Dead letter %d of %s: %s\n\n", m.Sequence, r.config.Broker.Queue, m.Verdict)
-	writeFields(&b, [][2]string{{"cause", m.Reason}, {"description", m.Description}})
+	writeFields(&b, [][2]string{{"cause", m.Reason}, {"description", item.BriefDescription()}})
 	fmt.Fprintf(&b, "\n%s\n", deadletter.Visible(m.Meaning))
 	for _, n := range m.Notices {
 		fmt.Fprintf(&b, "Note: %s\n", deadletter.Visible(n))
@@ -135,7 +135,13 @@ func (r *review) show(out io.Writer, item deadletter.Item, others []int64, limit
 			len(others), others[0])
 	}
 
+	readable := deadletter.ReadableMessageID(m.MessageID)
+	if readable == m.MessageID {
+		readable = ""
+	}
+
 	rows := [][2]string{
+		{"message", readable},
 		{"message id", m.MessageID},
 		{"key", m.Key},
 		{r.config.fill("[[document id]]"), m.DocumentID},

@@ -9,25 +9,31 @@ import (
 
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/textfmt"
+	"github.com/orderworker/orderworker/worker"
 )
 
 // functions returns the template functions. None returns markup, so every result is escaped.
 func functions() template.FuncMap {
 	return template.FuncMap{
-		"visible": deadletter.Visible,
-		"clip":    func(limit int, text string) string { return deadletter.Clip(deadletter.Visible(text), limit) },
-		"age":     age,
-		"stamp":   func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
-		"machine": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
-		"field":   func(text string) string { return deadletter.Editable([]byte(text)) },
-		"words":   func(name any) string { return strings.ReplaceAll(fmt.Sprint(name), "-", " ") },
-		"result":  resultText,
-		"span":    span,
-		"kinds":   deadletter.Kinds,
-		"ages":    func() [][2]string { return ageChoices[:] },
-		"plural":  plural,
+		"visible":           deadletter.Visible,
+		"clip":              func(limit int, text string) string { return deadletter.Clip(deadletter.Visible(text), limit) },
+		"readable":          deadletter.Readable,
+		"readableMessageID": deadletter.ReadableMessageID,
+		"retryTime":         func(r worker.Retry) string { return deadletter.RetryTime(r, stamp) },
+		"age":               age,
+		"stamp":             stamp,
+		"machine":           func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
+		"field":             func(text string) string { return deadletter.Editable([]byte(text)) },
+		"words":             func(name any) string { return strings.ReplaceAll(fmt.Sprint(name), "-", " ") },
+		"result":            resultText,
+		"span":              span,
+		"kinds":             deadletter.Kinds,
+		"ages":              func() [][2]string { return ageChoices[:] },
+		"plural":            plural,
 	}
 }
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // age formats the time since at.
 func age(at, now time.Time) string {

@@ -36,21 +36,22 @@ type originMember struct {
 
 // stepMember is a [worker.Step]. The result is JSON in a string, so the service cannot round it.
 type stepMember struct {
-	Name   string `json:"name"`
-	Result string `json:"result,omitempty"`
-	Within string `json:"within,omitempty"`
+	Name     string `json:"name"`
+	Result   string `json:"result,omitempty"`
+	Within   string `json:"within,omitempty"`
+	Supplied bool   `json:"supplied,omitempty"`
 }
 
 func encodeSteps(steps []worker.Step) (members []stepMember) {
 	for _, s := range steps {
-		members = append(members, stepMember{Name: s.Name, Result: string(s.Result), Within: s.Within})
+		members = append(members, stepMember{Name: s.Name, Result: string(s.Result), Within: s.Within, Supplied: s.Supplied})
 	}
 	return members
 }
 
 func decodeSteps(members []stepMember) (steps []worker.Step) {
 	for _, m := range members {
-		step := worker.Step{Name: m.Name, Within: m.Within}
+		step := worker.Step{Name: m.Name, Within: m.Within, Supplied: m.Supplied}
 		if m.Result != "" {
 			step.Result = []byte(m.Result)
 		}

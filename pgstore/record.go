@@ -51,9 +51,10 @@ type storedClaim struct {
 
 // A storedStep holds its result as JSON in a string, which keeps the exact bytes.
 type storedStep struct {
-	Name   string `json:"name"`
-	Result string `json:"result,omitempty"`
-	Within string `json:"within,omitempty"`
+	Name     string `json:"name"`
+	Result   string `json:"result,omitempty"`
+	Within   string `json:"within,omitempty"`
+	Supplied bool   `json:"supplied,omitempty"`
 }
 
 // An inboxRow is a row to write.
@@ -140,8 +141,9 @@ func recordOf(c worker.Commit) storedRecord {
 		r.Partition = c.Partition
 	}
 
-	for _, step := range c.Steps {
-		r.Steps = append(r.Steps, storedStep{Name: step.Name, Result: string(step.Result), Within: step.Within})
+	for _, s := range c.Steps {
+		step := storedStep{Name: s.Name, Result: string(s.Result), Within: s.Within, Supplied: s.Supplied}
+		r.Steps = append(r.Steps, step)
 	}
 	return r
 }
@@ -264,7 +266,7 @@ func (stored storedRecord) copyTo(r *worker.Record) {
 	r.Erased = stored.Erased
 
 	for _, s := range stored.Steps {
-		step := worker.Step{Name: s.Name, Within: s.Within}
+		step := worker.Step{Name: s.Name, Within: s.Within, Supplied: s.Supplied}
 		if s.Result != "" {
 			step.Result = []byte(s.Result)
 		}

@@ -25,6 +25,10 @@ type Step struct {
 	Result []byte
 	// Within names the step whose function called Once for this one, if any.
 	Within string
+	// Supplied is true if an operator or a [Reconciler] provided Result. If the handler cannot decode
+	// it, the step is in doubt again. In a store that does not keep this field, a mistyped result
+	// from [Pipeline.ResolveClaim] cannot be corrected.
+	Supplied bool
 }
 
 func exportSteps(recorded []steps.Step) (all []Step) {

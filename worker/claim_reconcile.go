@@ -56,8 +56,8 @@ func consult(ctx context.Context, reconciler Reconciler, m Message, recorded []s
 		if err != nil {
 			return Effects{}, err
 		}
+		s.Supplied = true
 		history.Steps = append(history.Steps, s)
-		history.Supplied = append(history.Supplied, s.Name)
 	}
 
 	return Effects{}, &resumeError{history}

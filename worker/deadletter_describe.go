@@ -65,8 +65,8 @@ func describe(r Result) string {
 	case ClaimExpired:
 		return fmt.Sprintf(
 			"Attempt %d for the key %s%s was claimed at %s and never committed. Its external calls may have "+
-				"succeeded. Check the systems it calls, then resolve the claim (deadletter resolve).",
-			e.Claim.Number, key, byProgram(*e), e.Claim.Since.UTC().Format(time.RFC3339))
+				"succeeded. Check the systems it calls, then resolve the claim (%s).",
+			e.Claim.Number, key, byProgram(*e), e.Claim.Since.UTC().Format(time.RFC3339), resolveCommand(r.Commit))
 	case UnknownRecord:
 		return fmt.Sprintf(
 			"The inbox record of the key %s (id %s) has a format that this release cannot read (%s). "+
@@ -90,6 +90,14 @@ func describe(r Result) string {
 	}
 
 	return ""
+}
+
+// resolveCommand names the command that resolves the claim of c. A request has no dead letter.
+func resolveCommand(c Commit) string {
+	if c.SequenceNumber == 0 && strings.HasPrefix(c.Key.Source, "request:") {
+		return "claims resolve"
+	}
+	return "deadletter resolve"
 }
 
 // describeConflict states a conflict with a commit, and where it differs from what is stored.

@@ -46,6 +46,19 @@ func (p *Pipeline) ResolveStep(
 		return preview
 	}
 
+	return t.resolve(ctx, m, preview, step, done, outcome)
+}
+
+// resolve applies a finding to the expired claim in a preview. m is nil if the message is not at
+// hand, so that the handler cannot resume.
+func (t *transaction) resolve(
+	ctx context.Context,
+	m *azservicebus.ReceivedMessage,
+	preview Result,
+	step string,
+	done bool,
+	outcome []byte,
+) Result {
 	t.lookedUp()
 	t.inheritClaim()
 	expired := preview.Outcome.Existing
@@ -100,7 +113,7 @@ func (t *transaction) resumeSteps(
 	supplied []byte,
 ) Result {
 	expired := preview.Outcome.Existing
-	history := steps.History{Steps: expired.history().Steps, Supplied: []string{pending}}
+	history := steps.History{Steps: expired.history().Steps}
 	if i := slices.IndexFunc(history.Steps, func(s steps.Step) bool { return s.Pending() && s.Name == pending }); i >= 0 {
 		if len(supplied) > MaxOutcome || !json.Valid(supplied) {
 			return invalidFinding(preview, fmt.Sprintf(
@@ -108,6 +121,10 @@ func (t *transaction) resumeSteps(
 				pending, MaxOutcome))
 		}
 		history.Steps[i].Result = supplied
+		history.Steps[i].Supplied = true
+	}
+	if m == nil {
+		return t.export(t.rewriteClaim(ctx, expired.Claim, history.Steps))
 	}
 
 	resumes := !history.InDoubt() && t.needsClaim()

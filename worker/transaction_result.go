@@ -53,7 +53,8 @@ func (r result) as(c Cause, code, detail string) *result {
 func (r result) inDoubt(why string) *result {
 	r.beforeDoubt = r.cause
 	return r.as(CauseClaimExpired, reason.ClaimExpired, strings.TrimSuffix(why, ".")+
-		". An external call may have taken effect. Check the external system, then resolve the claim.")
+		". An external call may have taken effect. Check the external system, then resolve the claim "+
+		"(deadletter resolve, or claims resolve for a request).")
 }
 
 // inProgress returns r as the judgement that another attempt has the claim.

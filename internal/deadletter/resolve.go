@@ -12,9 +12,8 @@ import (
 )
 
 // resolveThroughQueue is the advice for a claim of an edited or imported message.
-const resolveThroughQueue = "Its call is in doubt, and only a dead letter of this version of the message can be " +
-	"resolved. Send this version to the queue from an exported file (import --as resubmit --new-key " +
-	"--accept-warning), then resolve its new dead letter and discard the original."
+const resolveThroughQueue = "Its call is in doubt, and this version of the message has no dead letter. Resolve its " +
+	"claim on the overview, or with claims list and claims resolve. Then repeat this action."
 
 // pendingSteps returns the names of the steps that a claim leaves in doubt.
 func pendingSteps(claim worker.Record) (names []string) {
@@ -48,34 +47,44 @@ func claimAdvice(m worker.Message, claim worker.Record, t terms.Terms) string {
 		t.Fill("If you resolve it as done, the handler continues with your result and stores its [[documents]].")
 }
 
-// identifiesStep checks that a finding without a step can only be about the one in doubt. After an
-// earlier finding the handler may have gone on to the next, unnoticed by an operator who repeats it.
+// identifiesStep checks that the attempt's finding is about a known step.
 func (a *attempt) identifiesStep(ctx context.Context) bool {
-	pending := a.item.Verdict.PendingSteps
+	at := Location{a.entry.Partition, a.item.DocumentID}
+	ambiguity, err := a.stepAmbiguity(ctx, at, a.Command.Choice.Resolution.Step, a.item.Verdict.PendingSteps)
 	switch {
-	case a.Command.Choice.Resolution.Step != "", len(pending) == 0, a.journal == nil:
-		return true
-	case len(pending) > 1:
-		return a.setResult(Refused, fmt.Sprintf("The steps %q are in doubt. Resolve each one with --step.", pending))
-	}
-
-	actions, _, err := Actions(ctx, a.journal, Query{
-		From:  time.Now().Add(-resumeWindow),
-		Queue: a.settings.Queue,
-		AnyOf: map[string][]string{"documentId": {a.item.DocumentID}},
-	})
-	if err != nil {
+	case err != nil:
 		return a.stored(err, "Nothing was done because the journal could not be read")
-	}
-
-	aboutOther := func(e Entry) bool {
-		return e.Action == Resolve && e.Step != pending[0] && mayBeSamePartition(e.Partition, a.entry.Partition)
-	}
-	if slices.ContainsFunc(actions, aboutOther) {
-		return a.setResult(Refused, fmt.Sprintf("An earlier finding for this key is recorded, and the step in doubt "+
-			"is now %q. Check that call, and resolve it with --step %s.", pending[0], ShellWord(pending[0])))
+	case ambiguity != "":
+		return a.setResult(Refused, ambiguity)
 	}
 	return true
+}
+
+// stepAmbiguity says why a finding without a step may not be about the one in doubt, or returns "".
+// After an earlier finding the handler may have gone on to the next, unnoticed by an operator who
+// repeats it.
+func (r *Reviewer) stepAmbiguity(ctx context.Context, at Location, step string, pending []string) (string, error) {
+	switch {
+	case step != "", len(pending) == 0, r.journal == nil:
+		return "", nil
+	case len(pending) > 1:
+		return fmt.Sprintf("The steps %q are in doubt. Resolve each one with --step.", pending), nil
+	}
+
+	actions, _, err := Actions(ctx, r.journal, Query{
+		From:  time.Now().Add(-resumeWindow),
+		Queue: r.settings.Queue,
+		AnyOf: map[string][]string{"documentId": {at.DocumentID}},
+	})
+
+	aboutOther := func(e Entry) bool {
+		return e.Action == Resolve && e.Step != pending[0] && mayBeSamePartition(e.Partition, at.Partition)
+	}
+	if err != nil || !slices.ContainsFunc(actions, aboutOther) {
+		return "", err
+	}
+	return fmt.Sprintf("An earlier finding for this key is recorded, and the step in doubt is now %q. Check that "+
+		"call, and resolve it with --step %s.", pending[0], ShellWord(pending[0])), nil
 }
 
 // resolvedStep returns the step that the attempt's finding is about, or "" if it has none.

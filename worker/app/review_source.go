@@ -29,6 +29,9 @@ func (r *review) pageSource() (page.Source, error) {
 			return err
 		},
 	}
+	if r.Settings().Claims {
+		source.Claims = new(r.claims())
+	}
 	if r.sender != nil {
 		outboxes := r.outboxes
 		outboxes.Relay = r.relayAfresh

@@ -41,6 +41,8 @@ type sourceSummary struct {
 	Outbox   panel[worker.Unsent]
 	Claims   panel[deadletter.Digest]
 	Sessions panel[deadletter.Digest]
+	// Stored holds the claims in doubt that have no dead letter.
+	Stored panel[deadletter.Claim]
 	// Waiting counts the queued messages of each session.
 	Waiting map[string]int
 }
@@ -59,7 +61,9 @@ func (s *source) summarize(ctx context.Context) sourceSummary {
 
 	// An outage of the broker must not hide the outbox, or the reverse.
 	var work sync.WaitGroup
+	var stored storedClaims
 	work.Go(func() { summary.Overview = s.overviewOf(ctx, selection{}) })
+	work.Go(func() { stored = s.listClaims(ctx) })
 	work.Go(func() { summary.Outbox = s.pendingOutboxes(ctx) })
 	work.Go(func() {
 		backlog, err := s.Reviewer.Backlog(ctx, backlogLimit)
@@ -90,6 +94,7 @@ func (s *source) summarize(ctx context.Context) sourceSummary {
 	}
 
 	summary.Claims = oldest(slices.Values(claims))
+	summary.Stored = stored.panel(dashboardRows, claims)
 	summary.Sessions = oldest(maps.Values(stops))
 
 	return summary

@@ -61,6 +61,7 @@ func parseTemplates() (map[string]*template.Template, error) {
 	templates := map[string]*template.Template{}
 
 	for _, name := range []string{
+		"claims",
 		"counts", "dashboard", "edit", "error", "history", "job", "list", "lookup", "message", "outcome", "plan",
 	} {
 		t, err := template.New(name).Funcs(functions()).

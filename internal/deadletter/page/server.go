@@ -52,6 +52,8 @@ type Source struct {
 	Tracer   deadletter.Tracer
 	// Outbox is nil if the program sends no messages.
 	Outbox Outbox
+	// Claims is nil if the program has none.
+	Claims *deadletter.Claims
 	// Retry, if set, makes a deferred message due now.
 	Retry func(ctx context.Context, sequence int64) error
 	// Partition converts user input to a partition key value. It is required if
@@ -165,6 +167,7 @@ func (s *source) routes() {
 	s.post("/jobs/{id}/apply", s.withJob(s.applyPlan))
 	s.post("/jobs/{id}/stop", s.withJob(s.stopJob))
 
+	s.claimRoutes()
 	if s.Retry != nil {
 		s.post("/retries/{sequence}", s.retry)
 	}

@@ -26,6 +26,8 @@ type Step struct {
 	Result []byte
 	// Within names the step whose function began this one, if any.
 	Within string
+	// Supplied is true if an operator or a reconciler provided Result.
+	Supplied bool
 }
 
 // Pending reports whether the step has no result.
@@ -36,8 +38,6 @@ type History struct {
 	Steps []Step
 	// Unaccounted is true if an earlier attempt may have had an effect that no result records.
 	Unaccounted bool
-	// Supplied names the steps whose results an operator or a reconciler has just provided.
-	Supplied []string
 }
 
 // InDoubt reports whether another run could repeat an external effect. A handler that uses steps
@@ -223,15 +223,16 @@ func (l *Ledger) Reach(name string) (again bool) {
 }
 
 // Reject records that the run cannot use a step's result, and so has skipped it after all. If the
-// result was just supplied, the step is in doubt again, so that a mistyped result can be corrected.
+// result was supplied, the step is in doubt again, so that a mistyped result can be corrected.
 func (l *Ledger) Reject(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	delete(l.known, name)
 	l.started[name] = true
-	if i := l.history.index(name); i >= 0 && slices.Contains(l.history.Supplied, name) {
+	if i := l.history.index(name); i >= 0 && l.history.Steps[i].Supplied {
 		l.history.Steps[i].Result = nil
+		l.history.Steps[i].Supplied = false
 	}
 }
 

@@ -56,7 +56,7 @@ func TestLedger_State(t *testing.T) {
 		},
 		{
 			name:    "an unusable supplied result reopens its step",
-			history: History{Steps: done, Supplied: []string{"charge"}},
+			history: History{Steps: []Step{{Name: "charge", Result: done[0].Result, Supplied: true}}},
 			calls:   calls{begin, reject},
 			want:    State{Steps: pending, InDoubt: true},
 		},

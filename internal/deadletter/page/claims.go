@@ -1,0 +1,135 @@
+package page
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+const (
+	// claimRows is how many claims the page lists, and claimsCounted how many are kept to be counted.
+	claimRows     = 100
+	claimsCounted = 1000
+)
+
+// claimsPage lists the claims in doubt, or shows the one that Query selects.
+type claimsPage struct {
+	Query deadletter.ClaimQuery
+	Claim *deadletter.Claim
+	List  panel[deadletter.Claim]
+	// Problem says why Query selects no claim.
+	Problem string
+}
+
+func (s *source) claimRoutes() {
+	if s.Claims != nil {
+		s.get("/claims", s.claims)
+		s.post("/claims/resolve", s.resolveClaim)
+	}
+}
+
+func claimQueryOf(r *http.Request) deadletter.ClaimQuery {
+	q := r.URL.Query()
+	return deadletter.ClaimQuery{Value: q.Get("key"), Caller: q.Get("caller"), Partition: q.Get("partition")}
+}
+
+// storedClaims are the oldest claims in doubt. err explains why some may be missing.
+type storedClaims struct {
+	oldest []deadletter.Claim
+	err    string
+}
+
+func (s *source) listClaims(ctx context.Context) storedClaims {
+	if s.Claims == nil {
+		return storedClaims{}
+	}
+
+	oldest, err := s.Claims.List(ctx, claimsCounted)
+	return storedClaims{oldest, s.explain(err)}
+}
+
+// panel lists up to rows of the claims, except those of the given dead letters.
+func (c storedClaims) panel(rows int, except []deadletter.Digest) panel[deadletter.Claim] {
+	claims := slices.DeleteFunc(slices.Clone(c.oldest), func(claim deadletter.Claim) bool {
+		return slices.ContainsFunc(except, claim.Describes)
+	})
+
+	return panel[deadletter.Claim]{
+		Rows:    claims[:min(len(claims), rows)],
+		Total:   len(claims),
+		Partial: c.err != "" || len(c.oldest) == claimsCounted,
+		Err:     c.err,
+	}
+}
+
+// AllClaims counts the claims in doubt, with or without a dead letter.
+func (s sourceSummary) AllClaims() panel[struct{}] {
+	return panel[struct{}]{Total: s.Claims.Total + s.Stored.Total, Partial: s.Claims.Partial || s.Stored.Partial}
+}
+
+func (s *source) claims(w http.ResponseWriter, r *http.Request) error {
+	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
+	defer cancel()
+
+	p := claimsPage{Query: claimQueryOf(r)}
+	f := frame{Title: "Claims in doubt", Section: "dashboard", Source: s, Page: &p}
+	if p.Query.Value == "" {
+		p.List = s.listClaims(ctx).panel(claimRows, nil)
+		return s.render(w, r, http.StatusOK, "claims", f)
+	}
+
+	status := http.StatusOK
+	switch claim, err := s.Claims.Find(ctx, p.Query); {
+	case errors.Is(err, worker.ErrNotFound):
+		status = http.StatusNotFound
+		p.Problem = "This key has no claim. For a request, enter its caller too."
+	case errors.Is(err, deadletter.ErrAmbiguousClaim):
+		p.Problem = "Several partitions have a claim with this key. Enter the partition too."
+	case err != nil:
+		return s.upstream("The claim could not be read", err)
+	default:
+		f.Title = "Claim"
+		p.Claim = &claim
+	}
+
+	return s.render(w, r, status, "claims", f)
+}
+
+func (s *source) resolveClaim(w http.ResponseWriter, r *http.Request) error {
+	by, err := commandOf(r, deadletter.Resolve)
+	if err != nil {
+		return err
+	}
+
+	attempt, err := strconv.Atoi(r.PostForm.Get("attempt"))
+	if err != nil || attempt < 1 {
+		return badRequest("The form does not name the attempt. Go back and reload the claim.")
+	}
+
+	ctx, cancel := s.actionContext()
+	defer cancel()
+
+	var next string
+	claim, err := s.Claims.Find(ctx, claimQueryOf(r))
+	if err == nil {
+		next, err = s.Claims.Resolve(ctx, claim, attempt, by)
+	}
+
+	p := outcomePage{Summary: "Done. " + next, OK: err == nil, Why: by.Why}
+	switch refusal, refused := errors.AsType[*reason.Refusal](err); {
+	case refused:
+		p.Summary = "The claim was not resolved. " + refusal.Detail
+	case errors.Is(err, worker.ErrNotFound):
+		p.Summary = "The claim is gone. The history may show who resolved it."
+	case err != nil:
+		p.Summary = "The action failed: " + s.explain(err)
+	}
+
+	return s.redirect(w, r, s.outcomes.keep(p))
+}

@@ -1,0 +1,253 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
+	"github.com/orderworker/orderworker/worker/app/internal/settings"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+func newClaims(sys system) *cobra.Command {
+	c := newCommandGroup("claims", "List and resolve claims in doubt, such as those of requests")
+	c.Long = `List and resolve claims in doubt, such as those of requests.
+
+A claim is in doubt if its attempt may have called another system without recording the result. A
+request has no dead letter, so its claim is resolved here, by key. For a dead letter, prefer
+deadletter resolve, which also continues the handler. These commands need the worker's settings.`
+
+	sys.bind(c.PersistentFlags(), settings.Everything)
+	c.AddCommand(newClaimsList(sys), newClaimsResolve(sys))
+	return c
+}
+
+// claims returns the source's claims.
+func (r *review) claims() deadletter.Claims {
+	c := deadletter.Claims{
+		Reviewer:  r.Reviewer,
+		Store:     r.store,
+		Apply:     r.pipeline.ResolveClaim,
+		Partition: r.config.Worker.Admission.Partition.ParseValue,
+	}
+	for _, overlap := range r.config.history.Overlaps() {
+		c.FormerConsumers = append(c.FormerConsumers, overlap.Consumer)
+	}
+	return c
+}
+
+// claimJSON is the JSON output for one claim in doubt.
+type claimJSON struct {
+	DocumentID string        `json:"documentId"`
+	Partition  string        `json:"partition"`
+	Key        string        `json:"key"`
+	Caller     string        `json:"caller,omitempty"`
+	Operation  string        `json:"operation,omitempty"`
+	Attempt    int           `json:"attempt"`
+	Since      time.Time     `json:"since"`
+	Steps      []pendingJSON `json:"pendingSteps"`
+}
+
+// pendingJSON is a step in doubt.
+type pendingJSON struct {
+	Name           string `json:"name"`
+	IdempotencyKey string `json:"idempotencyKey"`
+}
+
+func newClaimJSON(c deadletter.Claim) claimJSON {
+	j := claimJSON{
+		DocumentID: c.DocumentID,
+		Partition:  c.Partition,
+		Key:        c.Key.Value,
+		Caller:     c.Caller(),
+		Operation:  c.Lineage.Operation,
+		Attempt:    c.Claim.Number,
+		Since:      c.Claim.Since,
+		Steps:      []pendingJSON{},
+	}
+	for _, name := range c.PendingSteps() {
+		j.Steps = append(j.Steps, pendingJSON{name, c.IdempotencyKey(name)})
+	}
+	return j
+}
+
+func newClaimsList(sys system) *cobra.Command {
+	var output string
+	limit := 100
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List claims in doubt, oldest first",
+		Long: `List claims in doubt, oldest first, each with the command that resolves it. Read-only.
+
+Exit codes: 0 success (also for an empty list), 1 the list is incomplete, 2 invalid settings or
+arguments.`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return withReview(c, sys, func(ctx context.Context, r *review) error {
+				found, err := r.claims().List(ctx, limit)
+				if err != nil {
+					err = fmt.Errorf("the list of claims is incomplete: %w", err)
+				}
+
+				switch {
+				case err != nil && len(found) == 0:
+					return err
+				case output != "json":
+					r.writeClaims(sys.Stdout, found)
+					writeLimitNote(sys.Stdout, len(found), limit)
+					return err
+				}
+
+				all := make([]claimJSON, len(found))
+				for i, claim := range found {
+					all[i] = newClaimJSON(claim)
+				}
+				return errors.Join(writeJSON(sys.Stdout, all), err)
+			})
+		},
+	}
+
+	c.Flags().Var(flagvalue.Int(&limit, 1, flagvalue.MaxInt), "limit", "maximum number of claims to list")
+	outputFlag(c, &output, "table", "json")
+	return c
+}
+
+func (r *review) writeClaims(out io.Writer, claims []deadletter.Claim) {
+	if len(claims) == 0 {
+		fmt.Fprintln(out, "No claim is in doubt.")
+	}
+
+	for i, c := range claims {
+		if i > 0 {
+			fmt.Fprintln(out)
+		}
+
+		fields := [][2]string{
+			{"claim", c.Name()},
+			{"operation", c.Lineage.Operation},
+			{"attempt", fmt.Sprintf("%d, at %s", c.Claim.Number, formatTime(c.Claim.Since))},
+		}
+		for _, step := range c.PendingSteps() {
+			fields = append(fields, [2]string{"in doubt", step + ", idempotency key " + c.IdempotencyKey(step)})
+		}
+		if len(c.PendingSteps()) == 0 {
+			fields = append(fields, [2]string{"in doubt", "the whole run, idempotency key " + c.IdempotencyKey("NAME")})
+		}
+
+		writeFields(out, fields)
+		fmt.Fprintln(out, r.suggestResolve(c))
+	}
+}
+
+// suggestResolve returns the command for a claim's first call in doubt. It fits no later attempt.
+func (r *review) suggestResolve(c deadletter.Claim) string {
+	flags := fmt.Sprintf("--attempt=%d", c.Claim.Number)
+	if step := c.PendingStep(); step != "" {
+		flags += " --step=" + deadletter.ShellWord(step)
+	}
+	if c.Partition != c.DocumentID && !r.config.Place.Unpartitioned {
+		flags += " --partition-value=" + deadletter.ShellWord(c.Partition)
+	}
+
+	const finding = "--as FINDING --reason REASON"
+	id := deadletter.ShellWord(c.DocumentID)
+	if strings.HasPrefix(c.DocumentID, "-") { // a sender's key must not be read as a flag
+		return r.config.suggest("claims resolve %s %s", flags, finding) + " -- " + id
+	}
+	return r.config.suggest("claims resolve %s %s %s", id, flags, finding)
+}
+
+type resolveFlags struct {
+	query   deadletter.ClaimQuery
+	by      deadletter.Command
+	attempt int
+
+	found, outcome, step string
+}
+
+func newClaimsResolve(sys system) *cobra.Command {
+	var f resolveFlags
+	c := &cobra.Command{
+		Use:   "resolve KEY",
+		Short: "Record whether the external call of a claim in doubt succeeded",
+		Long: `Record whether the external call of a claim in doubt succeeded. Check the external system first.
+KEY is a request's key with --caller, a [[document ID]] from the list, or a MessageId.
+
+--as not-done lets the next attempt make the call. --as done records --outcome as the result of the
+worker.Once step, and the next attempt continues the handler with it. Without a step, it commits
+the key with --outcome as the response, and no [[documents]]. The handler does not run here, because
+the body is not stored. The finding is journalled; see deadletter log.
+
+Exit codes: 0 success, 1 refused or failed, 2 invalid settings or arguments, 4 the key has no claim.`,
+		Example: sys.expandName(`  {program} claims resolve 7f3c --caller web --as not-done --reason "no charge found"
+  {program} claims resolve 7f3c --caller web --as done --outcome ch_1 --reason "charged"`),
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			f.query.Value = args[0]
+			if err := f.parse(sys); err != nil {
+				return err
+			}
+			return withReview(c, sys, func(ctx context.Context, r *review) error { return f.resolve(ctx, sys, r) })
+		},
+	}
+
+	flags := c.Flags()
+	flags.StringVar(&f.query.Caller, "caller", "", "the caller of the request whose key is KEY")
+	flags.StringVar(&f.query.Partition, "partition-value", "",
+		"the value for WORKER_PARTITION; without it, the claims are searched")
+	flags.StringVar(&f.found, "as", "", "whether the external call succeeded: done or not-done")
+	flags.StringVar(&f.outcome, "outcome", "", "with --as done, the call's result as text or JSON")
+	flags.StringVar(&f.step, "step", "", "the worker.Once step that you checked; needed if another could be meant")
+	flags.Var(flagvalue.Int(&f.attempt, 0, flagvalue.MaxInt), "attempt",
+		"the attempt that you checked; refuses if another is in doubt by now")
+	bindAuditFlags(flags, &f.by)
+	return c
+}
+
+func (f *resolveFlags) parse(sys system) (err error) {
+	switch {
+	case f.query.Value == "":
+		return usageErrorf("KEY is empty")
+	case f.found == "":
+		return usageErrorf("--as is missing. Use done if the external call succeeded, or not-done")
+	}
+
+	f.by.Choice.Resolution, err = deadletter.ParseResolution(f.found, f.outcome)
+	if err != nil {
+		return usageErrorf("--as, --outcome: %w", err)
+	}
+
+	f.by.Choice.Resolution.Step = f.step
+	return setActor(sys, &f.by, true)
+}
+
+func (f *resolveFlags) resolve(ctx context.Context, sys system, r *review) error {
+	claims := r.claims()
+	claim, err := claims.Find(ctx, f.query)
+	switch {
+	case errors.Is(err, worker.ErrNotFound):
+		return withCode(exitAbsent, fmt.Errorf("%s has no claim. For a request, give --caller. See %s",
+			deadletter.Visible(f.query.Value), r.config.suggest("claims list")))
+	case errors.Is(err, deadletter.ErrAmbiguousClaim):
+		return usageErrorf("%w, with --partition-value", err)
+	case err != nil:
+		return err
+	}
+
+	next, err := claims.Resolve(ctx, claim, f.attempt, f.by)
+	if next != "" {
+		fmt.Fprintf(sys.Stdout, "%s: %s\n", deadletter.Visible(claim.Name()), next)
+	}
+	if refusal, ok := errors.AsType[*reason.Refusal](err); ok {
+		return errors.New(deadletter.Visible(refusal.Detail))
+	}
+	return err
+}

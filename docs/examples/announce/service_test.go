@@ -9,7 +9,7 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-func TestAnnounce_SchedulesRelease(t *testing.T) {
+func TestAnnounce_HoldsStockForAWhile(t *testing.T) {
 	t.Parallel()
 	apptest.Test(t, program(), func(t *testing.T, s *apptest.Service) {
 		s.When("o-1", "", `{"sku":"chair","quantity":4,"holdMinutes":15}`).ThenCommitted()

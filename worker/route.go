@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/reason"
@@ -27,22 +28,28 @@ type Router struct {
 	by       TypeSource
 	handlers map[string]Handler
 	unknown  UnknownType
-	// byName indexes the handlers by type name without any .NET assembly.
+	// byName indexes the handlers by the name that is recorded, and dotNet by .NET type.
 	byName map[string]Handler
+	dotNet dotNetHandlers
 }
 
 // Route returns a handler that dispatches on the message's type, compared byte by byte. The type
 // counts as content: a key that is reused with another type is a conflict. by must be a pure
 // function. Invalid arguments are reported by [New] and [Router.Validate].
+//
+// A .NET type such as "Shop.OrderPlaced" also matches with an assembly and a version, in the
+// message or in handlers. Other text with a comma, such as "Hello, world", is not shortened.
 func Route(by TypeSource, handlers map[string]Handler, unknown UnknownType) *Router {
+	var dotNet dotNetHandlers
 	byName := map[string]Handler{}
 	for _, name := range slices.Sorted(maps.Keys(handlers)) {
 		if short := typeNames(name)[0]; byName[short] == nil {
 			byName[short] = handlers[name]
 		}
+		dotNet.add(name, handlers[name])
 	}
 
-	return &Router{by: by, handlers: maps.Clone(handlers), unknown: unknown, byName: byName}
+	return &Router{by: by, handlers: maps.Clone(handlers), unknown: unknown, byName: byName, dotNet: dotNet}
 }
 
 // choose returns the type of m and its handler, if it has one. The type is the most specific one,
@@ -52,11 +59,34 @@ func (r *Router) choose(m Message) (routeChoice, Handler) {
 	names := typeNames(found)
 
 	h := r.handlers[found]
-	for i := 0; h == nil && i < len(names); i++ {
-		h = r.byName[names[i]]
+	if h == nil && names[0] != UnreadableType {
+		h = r.match(found, names, fromDotNetHeader(m, found))
 	}
 
-	return r.locate(m, names[0]), h
+	choice := r.locate(m, names[0])
+	choice.byAssembly = r.dotNet.byAssembly(choice.name)
+
+	return choice, h
+}
+
+// match returns the handler of the first type that has one, or nil.
+func (r *Router) match(found string, names []string, dotNet bool) Handler {
+	entries := typeEntries(found, dotNet)
+	dotNet = dotNet || strings.Contains(found, ", Version=")
+
+	for i := range max(len(names), len(entries)) {
+		if i < len(names) && r.byName[names[i]] != nil {
+			return r.byName[names[i]]
+		}
+		if i >= len(entries) {
+			continue
+		}
+		if h := r.dotNet.find(entries[i], dotNet); h != nil {
+			return h
+		}
+	}
+
+	return nil
 }
 
 // Validate reports all configuration errors, including those of nested handlers.

@@ -19,7 +19,11 @@ const (
 )
 
 // A routeChoice is the type that one router found, and its source if that is known.
-type routeChoice struct{ source, name string }
+type routeChoice struct {
+	source, name string
+	// byAssembly is true if the router has handlers for this .NET type in several assemblies.
+	byAssembly bool
+}
 
 // A route lists the choices for a message, outermost router first.
 type route []routeChoice
@@ -35,7 +39,7 @@ func (r *Router) locate(m Message, name string) routeChoice {
 		altered := m
 		altered.Subject += "x"
 		if r.by(altered) == altered.Subject {
-			return routeChoice{sourceSubject, name}
+			return routeChoice{source: sourceSubject, name: name}
 		}
 	}
 
@@ -49,12 +53,12 @@ func (r *Router) locate(m Message, name string) routeChoice {
 		altered.ApplicationProperties[key] = name + "x"
 		// A copy of a CloudEvent may carry its type in the body instead of this property.
 		if r.by(altered) == name+"x" && altered.EventType() != name+"x" {
-			return routeChoice{sourceProperty + key, name}
+			return routeChoice{source: sourceProperty + key, name: name}
 		}
 	}
 
 	if m.EventType() == name {
-		return routeChoice{sourceEventType, name}
+		return routeChoice{source: sourceEventType, name: name}
 	}
 	return routeChoice{name: name}
 }
@@ -79,11 +83,14 @@ func (t *transaction) setRoute(path route) {
 	t.route = strings.Join(names, "/")
 }
 
-// comparableRoute returns the message's types at the sources that a record names.
-func comparableRoute(m Message, known, stored map[string]string) map[string]string {
+// comparableRoute returns the message's types at the sources that a record names. Another spelling
+// of a recorded .NET type becomes the recorded one. Records keep the sender's spelling, because
+// earlier releases compare it byte by byte.
+func (t *transaction) comparableRoute(stored map[string]string) map[string]string {
+	m := t.message
 	arrived := map[string]string{}
-	for source := range stored {
-		name, ok := known[source]
+	for source, recorded := range stored {
+		name, ok := t.commit.Route[source]
 		property, isProperty := strings.CutPrefix(source, sourceProperty)
 		switch {
 		case ok:
@@ -94,11 +101,40 @@ func comparableRoute(m Message, known, stored map[string]string) map[string]stri
 		case isProperty:
 			name = typeNames(ByProperty(property)(m))[0]
 		default:
-			continue
+			if name, ok = t.path.qualifiedAt(source, recorded); !ok {
+				continue
+			}
+		}
+
+		if name != recorded && t.sameDotNetType(name, recorded, property) {
+			name = recorded
 		}
 		arrived[source] = textfmt.Clip(name, maxProperty)
 	}
 	return arrived
+}
+
+// qualifiedAt returns the type at a router's level if it has an assembly and the recorded one is a
+// .NET type too. A type with a version is recorded by level, since its field does not equal its name.
+func (path route) qualifiedAt(source, recorded string) (string, bool) {
+	for level, choice := range path {
+		if source == sourceRouter+strconv.Itoa(level) {
+			arrived, _ := firstDotNetType(choice.name, false)
+			known, _ := firstDotNetType(recorded, false)
+			return choice.name, arrived.conventional && arrived.assembly != "" && known.conventional
+		}
+	}
+	return "", false
+}
+
+// sameDotNetType reports whether the message's type and a recorded one are the same .NET type.
+func (t *transaction) sameDotNetType(name, recorded, property string) bool {
+	certain := property == headerRebus || property == headerNServiceBus || fromDotNetHeader(t.message, name)
+	arrived, ok := firstDotNetType(name, certain)
+	known, _ := firstDotNetType(recorded, certain)
+	byAssembly := slices.ContainsFunc(t.path, func(c routeChoice) bool { return c.byAssembly })
+
+	return ok && arrived.same(known) && (!byAssembly || !differentAssemblies(arrived, known))
 }
 
 // routeMismatch returns a source at which both routes have a type and the types differ, or "".

@@ -70,3 +70,46 @@ func TestWrap_KeepsValidate(t *testing.T) {
 		require.ErrorContains(b, err, "at least one handler")
 	})
 }
+
+func TestRoute_DotNetTypesCompareWithoutAssembly(t *testing.T) {
+	t.Parallel()
+
+	const (
+		short     = "Shop.Placed"
+		qualified = "Shop.Placed, Shop"
+		full      = "Shop.Placed, Shop, Version=1.0.0.0"
+		list      = "Shop.Placed, Shop;Shop.IEvent, Shop"
+	)
+	router := func(names ...string) worker.Handler {
+		handlers := map[string]worker.Handler{}
+		for _, name := range names {
+			handlers[name] = booking(1)
+		}
+		return worker.Route(worker.ByProperty("type"), handlers, worker.RejectUnknown)
+	}
+
+	withBank(t, func(b *bank) {
+		h := router(short, "Shop.Paid", "Hello, world", "Hello, there")
+
+		// Earlier releases recorded exactly this, and compare it byte by byte after a rollback.
+		for first, recorded := range map[string]map[string]string{
+			short:     {"property:type": short},
+			qualified: {"property:type": qualified},
+			full:      {"router:0": short},
+			list:      {"property:type": list},
+		} {
+			require.Equal(b, recorded, b.processAs(router(first), first, first).Commit.Route)
+
+			for _, again := range []string{short, qualified, full, list, "Shop.Placed, Shop.Contracts"} {
+				require.Equal(b, worker.Duplicate, b.processAs(h, first, again).Judgement, "%s, then %s", first, again)
+			}
+			require.Equal(b, worker.Conflict, b.processAs(h, first, "Shop.Paid, Shop").Judgement, first)
+		}
+
+		require.Equal(b, worker.Created, b.processAs(h, "text", "Hello, world").Judgement)
+		require.Equal(b, worker.Conflict, b.processAs(h, "text", "Hello, there").Judgement)
+
+		two := router(qualified, "Shop.Placed, Other")
+		require.Equal(b, worker.Conflict, b.processAs(two, qualified, "Shop.Placed, Other").Judgement)
+	})
+}

@@ -3,6 +3,7 @@ package worker_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -82,5 +83,114 @@ func FuzzByNServiceBusType(f *testing.F) {
 	f.Fuzz(func(t *testing.T, rest string) {
 		m := worker.Message{ApplicationProperties: map[string]any{enclosedTypes: "Shop.Known, Shop;" + rest}}
 		require.NotEqual(t, "ignored", routeResult(t.Context(), worker.ByNServiceBusType, "Shop.Known", m))
+	})
+}
+
+func TestRoute_DotNetSpellingsMatchEachOther(t *testing.T) {
+	t.Parallel()
+
+	const version = ", Version=1.0.0.0, Culture=neutral, PublicKeyToken=null"
+	types := [][]string{
+		{"Shop.OrderPlaced", "Shop.OrderPlaced, Shop", "Shop.OrderPlaced,Shop.Contracts", "Shop.OrderPlaced, Shop" + version},
+		{"Shop.Order+Placed", "Shop.Order+Placed, Shop", "Shop.Order+Placed,Shop,Version=2.0.0.0"},
+		{"Shop.Order[]", "Shop.Order[], Shop", "Shop.Order[], Shop" + version},
+		{"Shop.Order[,]", "Shop.Order[,], Shop"},
+		{"店.注文", "店.注文, 店"},
+		{"Shop.Batch`1[Shop.Order]", "Shop.Batch`1[[Shop.Order, Shop]], Shop"},
+		{"Shop.Batch`1[Shop.Refund]", "Shop.Batch`1[[Shop.Refund, Shop" + version + "]], Shop" + version},
+		{
+			"Shop.Pair`2[[Shop.List`1[[Shop.A]]],[Shop.B[]]]",
+			"Shop.Pair`2[Shop.List`1[Shop.A],Shop.B[]]",
+			"Shop.Pair`2[[Shop.List`1[[Shop.A, Shop]], Shop], [Shop.B[], mscorlib]], Shop",
+			"Shop.Pair`2[[Shop.List`1[[Shop.A, Shop" + version + "]], Shop],[Shop.B[], Shop]], Shop" + version,
+		},
+	}
+
+	for header, by := range map[string]worker.TypeSource{
+		"type":          worker.ByProperty("type"),
+		"rbs2-msg-type": worker.ByProperty("rbs2-msg-type"),
+		enclosedTypes:   worker.ByNServiceBusType,
+	} {
+		route := func(registered, arriving string) string {
+			m := worker.Message{ApplicationProperties: map[string]any{header: arriving}}
+			return routeResult(t.Context(), by, registered, m)
+		}
+
+		for i, spellings := range types {
+			for _, registered := range spellings {
+				for _, arriving := range spellings {
+					require.Equal(t, "handled", route(registered, arriving), "%s: %s, %s", header, registered, arriving)
+					require.Equal(t, "handled", route(registered, "Shop.Other, Shop;"+arriving), "%s: %s", header, arriving)
+				}
+				for _, other := range types[(i+1)%len(types)] {
+					require.Equal(t, "ignored", route(registered, other), "%s: %s, %s", header, registered, other)
+				}
+			}
+		}
+
+		if header != "type" { // only the header tells that these are types
+			require.Equal(t, "handled", route("Placed", "Placed, My Shop"), header)
+			require.Equal(t, "handled", route("Placed, Shop", "Placed"), header)
+		}
+	}
+}
+
+func TestRoute_OrdinaryCommasAreNotAssemblies(t *testing.T) {
+	t.Parallel()
+
+	for _, pair := range [][2]string{
+		{"Hello", "Hello, world"},
+		{"Hello, there", "Hello, world"},
+		{"order.created", "order.created, eu"},
+		{"v1.2", "v1.2, final"},
+		{"Dear Mr.Smith", "Dear Mr.Smith, hello"},
+		{"Order.Created", "Order.Created, please check"},
+		{"Order.Created", "Order.Created, eu, urgent"},
+		{"Order.Created", "Order.Created,"},
+		{"Order.Created", " Order.Created"},
+		{"Order.Paid", "Order.Created;Order.Paid"},
+	} {
+		for i := range pair {
+			m := worker.Message{Subject: pair[i]}
+			require.Equal(t, "ignored", routeResult(t.Context(), worker.BySubject, pair[1-i], m), pair)
+			require.Equal(t, "handled", routeResult(t.Context(), worker.BySubject, pair[i], m), pair)
+		}
+	}
+}
+
+func TestRoute_AssemblySelectsAmongRegistrations(t *testing.T) {
+	t.Parallel()
+
+	handlers := map[string]worker.Handler{}
+	for _, name := range []string{"Shop.Placed, Old", "Shop.Placed, New", "Shop.Paid, Old", "Shop.Paid", "Shop.IEvent"} {
+		handlers[name] = worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
+			return worker.Effects{}, errors.New("<" + name + ">")
+		})
+	}
+
+	for arriving, want := range map[string]string{
+		"Shop.Placed, Old, Version=1.0.0.0":                   "<Shop.Placed, Old>",
+		"Shop.Placed, New, Version=1.0.0.0;Shop.IEvent, Shop": "<Shop.Placed, New>",
+		"Shop.Paid, New":     "<Shop.Paid>",
+		"Shop.Placed":        "several assemblies",
+		"Shop.Placed, Other": "several assemblies",
+	} {
+		router := worker.Route(worker.BySubject, handlers, worker.IgnoreUnknown)
+		_, err := router.Handle(t.Context(), worker.Message{Subject: arriving})
+		require.ErrorContains(t, err, want, arriving)
+	}
+}
+
+func FuzzRoute_DotNetType(f *testing.F) {
+	f.Add("Shop.P`2[[A, L], [B[,], L]], L;Shop.B")
+	f.Add("A[[[,]]")
+	f.Fuzz(func(t *testing.T, name string) {
+		m := worker.Message{ApplicationProperties: map[string]any{"rbs2-msg-type": name}}
+		by := worker.ByProperty("rbs2-msg-type")
+		require.Equal(t, "handled", routeResult(t.Context(), by, name, m))
+
+		if !strings.Contains(name, "Known") {
+			require.NotEqual(t, "handled", routeResult(t.Context(), by, "Shop.Known, Shop", m))
+		}
 	})
 }

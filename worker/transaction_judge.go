@@ -14,7 +14,7 @@ func (t *transaction) judge(o Outcome) *result {
 	p, existing := t.pipeline, o.Existing
 	arrived := t.commit
 	if existing != nil {
-		arrived.Route = comparableRoute(t.message, t.commit.Route, existing.Route)
+		arrived.Route = t.comparableRoute(existing.Route)
 	}
 
 	r := result{outcome: o}

@@ -461,6 +461,8 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(gzipped(f, `{"a":1}`)), "gzip", uint8(0), false)
 	f.Add([]byte(envelope("string", record8(0x98, "{}"), "\x01")), "", uint8(1), false)
 	f.Add([]byte(envelope("base64Binary", record32(0xa3, "{}"))), "identity", uint8(2), false)
+	f.Add([]byte(envelope("string", record8(0xb6, "{\x00\x3d\xd8"), record32(0xbb, "\x00\xde"))), "", uint8(0), false)
+	f.Add([]byte(contract), "", uint8(0), false)
 	f.Add([]byte("\xff\xfe{\x00"), "br", uint8(3), false)
 	f.Fuzz(func(t *testing.T, content []byte, label string, kind uint8, binary bool) {
 		m := data(string(content))

@@ -184,6 +184,10 @@ func Properties(m *azservicebus.ReceivedMessage) map[string]any {
 func Text(content []byte) ([]byte, *reason.Refusal) { return text(content, false) }
 
 func text(content []byte, gunzipped bool) ([]byte, *reason.Refusal) {
+	if refusal := contractObject(content); refusal != nil {
+		return nil, refusal
+	}
+
 	content = bytes.TrimPrefix(content, []byte("\ufeff"))
 	if !utf8.Valid(content) || bytes.IndexByte(content[:min(4, len(content))], 0) >= 0 {
 		if refusal := notUTF8(content, gunzipped); refusal != nil {

@@ -12,7 +12,7 @@ type EventKind string
 // Event kinds. The first group concerns a single message. Metrics and logs are derived from the
 // same events.
 const (
-	// EventReceived: a message was received. Lag is set.
+	// EventReceived: a message was received. Lag and ConfirmedID are set.
 	EventReceived EventKind = "received"
 	// EventCreated, EventOwn and EventDuplicate: the message is committed. See [Created], [Own] and
 	// [Duplicate].
@@ -125,6 +125,9 @@ type Event struct {
 	MessageID      string
 	SequenceNumber int64
 	DeliveryCount  uint32
+	// ConfirmedID is true if MessageID looks assigned by the broker, but the sender's envelope or
+	// headers show that the sender chose it.
+	ConfirmedID bool
 	// DocumentID is set once the message is admitted.
 	DocumentID string
 	// Trace is the delivery's span context. It is invalid if tracing is off.

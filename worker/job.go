@@ -12,8 +12,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/orderworker/orderworker/internal/body"
 	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/internal/textfmt"
+	"github.com/orderworker/orderworker/worker/identity"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/internal/policy"
 	"github.com/orderworker/orderworker/worker/internal/receiver"
@@ -55,6 +57,7 @@ func (e *engine) Begin(
 
 	event := j.event(EventReceived)
 	event.InFlight = inFlight
+	event.ConfirmedID = identity.LooksAssigned(m.MessageID) && body.ConfirmsID(m)
 	if m.EnqueuedTime != nil {
 		event.Lag = max(-receiver.WallUntil(*m.EnqueuedTime, j.received), 0)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"github.com/orderworker/orderworker/internal/body"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
@@ -66,7 +67,7 @@ func summaryKeys() []worker.EventKind {
 func (s *summary) Observe(e worker.Event) {
 	s.mu.Lock()
 	s.counts[e.Kind]++
-	if e.Kind == worker.EventReceived && s.byMessageID && identity.LooksAssigned(e.MessageID) {
+	if e.Kind == worker.EventReceived && s.byMessageID && identity.LooksAssigned(e.MessageID) && !e.ConfirmedID {
 		s.assigned++
 	}
 
@@ -168,7 +169,7 @@ func (c config) keyIsMessageID() bool { return c.Worker.Admission.KeySource == a
 // countAssigned counts the ids that look assigned by the broker.
 func countAssigned(messages []*azservicebus.ReceivedMessage) (n int) {
 	for _, m := range messages {
-		if identity.LooksAssigned(m.MessageID) {
+		if identity.LooksAssigned(m.MessageID) && !body.ConfirmsID(m) {
 			n++
 		}
 	}

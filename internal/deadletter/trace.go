@@ -132,8 +132,14 @@ type search struct {
 func (t Tracer) Trace(ctx context.Context, l Lookup) Trace {
 	s := &search{Tracer: t, Lookup: l, trace: Trace{Events: []Event{}}}
 
+	// A value that is no key can still be a MessageId, or a key from before a migration.
+	value, notKey := t.Admitter.KeyValue(l.Value)
+	if notKey != nil {
+		value = l.Value
+	}
+
 	for _, kind := range identity.Kinds() {
-		key := identity.Key{Kind: kind, Value: l.Value, Source: l.EventSource}
+		key := identity.Key{Kind: kind, Value: value, Source: l.EventSource}
 		if kind == identity.UUID || kind == identity.Binary {
 			key.Value = strings.ToLower(key.Value)
 		}
@@ -150,6 +156,9 @@ func (t Tracer) Trace(ctx context.Context, l Lookup) Trace {
 	s.searchQueues(ctx)
 	s.searchJournal(ctx)
 	s.searchStore(ctx)
+	if notKey != nil && len(s.trace.Events) == 0 {
+		s.gap("This is not a whole key: %v.", notKey)
+	}
 
 	slices.SortStableFunc(s.trace.Events, func(a, b Event) int { return a.At.Compare(b.At) })
 	s.trace.Status = statusOf(s.trace.Events)
@@ -450,7 +459,9 @@ func (s Settings) NeedsPartition() bool {
 }
 
 // NeedsEventSource reports whether a lookup needs a CloudEvent source.
-func (s Settings) NeedsEventSource() bool { return strings.HasPrefix(s.Scope.Key, "cloudevent") }
+func (s Settings) NeedsEventSource() bool {
+	return strings.HasPrefix(s.Scope.Key, "cloudevent") && !strings.Contains(s.Scope.Key, ",")
+}
 
 // HistoryDays returns how many days of the journal are searched. They cover the whole archive.
 func (s Settings) HistoryDays() int { return max(30, int(math.Ceil(s.Retention().Hours()/24))) }

@@ -16,7 +16,7 @@ func IdentityOf(program string, c admission.Config) Identity {
 	i := Identity{
 		Program:   program,
 		Consumer:  c.Consumer,
-		Key:       c.KeySource.String(),
+		Key:       keyText(c.KeySource),
 		Partition: c.Partition.String(),
 	}
 	if i.readsBody(c.Partition) {
@@ -30,13 +30,39 @@ func IdentityOf(program string, c admission.Config) Identity {
 }
 
 func (i Identity) readsBody(partition admission.PartitionSource) bool {
-	return strings.HasPrefix(i.Key, "body:") || partition.FromBody()
+	return !strings.HasPrefix(i.Key, "property:") && strings.Contains(i.Key, "body:") || partition.FromBody()
+}
+
+// keyText returns the stored form of a key source. Stored text that begins with "body:" or
+// "property:" has always been one name, commas included. A composite key therefore gets a prefix,
+// which also makes a release without composite keys refuse it.
+func keyText(key admission.KeySource) string {
+	if single, ok := singleKey(key.String()); ok && single != key {
+		return "verbatim:" + key.String()
+	}
+	return key.String()
+}
+
+// parseKey is the inverse of keyText.
+func parseKey(text string) (admission.KeySource, error) {
+	if single, ok := singleKey(text); ok {
+		return single, admission.Config{KeySource: single}.Validate()
+	}
+	return admission.ParseKeySource(text)
+}
+
+func singleKey(text string) (admission.KeySource, bool) {
+	if pointer, ok := strings.CutPrefix(text, "body:"); ok {
+		return admission.FromBody(pointer), true
+	}
+	name, ok := strings.CutPrefix(text, "property:")
+	return admission.FromProperty(name), ok
 }
 
 // Apply returns c with the identity's settings. A partition function cannot be restored from its
 // name, so it must be c's own or one of functions.
 func (i Identity) Apply(c admission.Config, functions []admission.PartitionSource) (admission.Config, error) {
-	key, err := admission.ParseKeySource(i.Key)
+	key, err := parseKey(i.Key)
 	if err != nil {
 		return c, err
 	}

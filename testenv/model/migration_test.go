@@ -20,14 +20,16 @@ const (
 	newConsumer  migration = "consumer name"
 	newPartition migration = "partition source"
 	newKeySource migration = "key source"
+	newComposite migration = "composite key"
 	leaveDefault migration = "from the default partition"
 )
 
 // settings are what only a migration may change.
 type settings struct {
-	layout      keyLayout
-	consumer    string
-	keyProperty bool // the key is the order property instead of the MessageId
+	layout       keyLayout
+	consumer     string
+	keyProperty  bool // the key is the order property instead of the MessageId
+	keyComposite bool // the key is both
 }
 
 // orderOf returns the order property of a message. It differs from every MessageId.
@@ -37,6 +39,9 @@ func (s settings) admission() admission.Config {
 	c := admission.Config{Partition: s.layout.source(), Consumer: s.consumer}
 	if s.keyProperty {
 		c.KeySource = admission.FromProperty("order")
+	}
+	if s.keyComposite {
+		c.KeySource = admission.CompositeKey(admission.FromProperty("order"), admission.KeySource{})
 	}
 
 	return c
@@ -73,13 +78,17 @@ func (d dice) focusOnMovedDoubt(s *scenario) {
 // applyKeySourceMigration changes the key source instead of the consumer name in some scenarios.
 func (d dice) applyKeySourceMigration(s *scenario) {
 	if s.migration == newConsumer && d.percent(50) {
-		s.migration = newKeySource
+		s.migration = oneOf(d, newKeySource, newComposite)
 	}
 }
 
 // final returns the settings after any migration.
 func (f features) final() settings {
-	return settings{layout: f.layout, keyProperty: f.migration == newKeySource}
+	return settings{
+		layout:       f.layout,
+		keyProperty:  f.migration == newKeySource,
+		keyComposite: f.migration == newComposite,
+	}
 }
 
 // initial returns the settings before any migration.

@@ -134,6 +134,8 @@ func (s settings) documentID(partition int) string {
 		id = "~event.request:client." + id
 	case s.keyProperty:
 		id = orderOf(id)
+	case s.keyComposite:
+		id = "~5B~22" + orderOf(id) + "~22~2C~22" + id + "~22~5D"
 	}
 
 	if s.consumer != "" {

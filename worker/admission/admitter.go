@@ -104,8 +104,8 @@ func (a *Admitter) examine(m *azservicebus.ReceivedMessage) (msg Message, refusa
 }
 
 func (a *Admitter) keyInBody(msg Message) bool {
-	return a.cfg.KeySource.form == formBody ||
-		a.cfg.KeySource.form == formCloudEvents && !binaryEvent(msg.ApplicationProperties)
+	return a.cfg.KeySource.has(formBody) ||
+		a.cfg.KeySource.has(formCloudEvents) && !binaryEvent(msg.ApplicationProperties)
 }
 
 // read sets msg's body and fingerprint.

@@ -136,7 +136,7 @@ func (c Config) Validate() error {
 		const needsJSON = "needs a JSON body: set Content (WORKER_CONTENT) to object or json"
 		fault(c.Envelope == MassTransit, "Envelope", needsJSON)
 		fault(c.Form != fingerprint.FormBytes, "Form", "%q "+needsJSON, c.Form)
-		fault(c.KeySource.form == formBody, "KeySource", "%s "+needsJSON, c.KeySource)
+		fault(c.KeySource.has(formBody), "KeySource", "%s "+needsJSON, c.KeySource)
 		fault(c.Partition.needsJSON(), "Partition", "%s "+needsJSON, c.Partition)
 		fault(c.CloudEventData, "CloudEventData", needsJSON)
 		fault(c.UnwrapJSONString, "UnwrapJSONString", needsJSON)

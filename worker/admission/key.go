@@ -15,7 +15,23 @@ import (
 
 // key extracts the key. The body has been decoded if that was possible.
 func (a *Admitter) key(m *azservicebus.ReceivedMessage, msg Message) (identity.Key, *reason.Refusal) {
-	s := a.cfg.KeySource
+	var k identity.Key
+	var refusal *reason.Refusal
+	if s := a.cfg.KeySource; s.form == formComposite {
+		k, refusal = s.compose(m, msg)
+	} else {
+		k, refusal = s.key(m, msg)
+	}
+	if refusal != nil {
+		return identity.Key{}, refusal
+	}
+
+	k.Consumer = a.cfg.Consumer
+	return k, nil
+}
+
+// key extracts the key at one source, without the consumer.
+func (s source) key(m *azservicebus.ReceivedMessage, msg Message) (identity.Key, *reason.Refusal) {
 	k, problem := msg.id, ""
 	switch s.form {
 	case "":
@@ -39,7 +55,6 @@ func (a *Admitter) key(m *azservicebus.ReceivedMessage, msg Message) (identity.K
 		return identity.Key{}, noKey(code, s.describe(), problem)
 	}
 
-	k.Consumer = a.cfg.Consumer
 	return k, nil
 }
 
@@ -62,6 +77,9 @@ func (s source) find(m *azservicebus.ReceivedMessage, msg Message) (k identity.K
 	}
 
 	raw, ok := fingerprint.Extract(msg.Body, s.name)
+	if !ok && strings.Contains(s.name, ",") {
+		return k, "the body has no such value (in a list of sources, each needs its own body: prefix)"
+	}
 	if !ok {
 		return k, "the body has no such value"
 	}

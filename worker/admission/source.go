@@ -24,33 +24,65 @@ const (
 	formKey          = "key"
 	formSession      = "session-id"
 	formPartitionKey = "partition-key"
+	formComposite    = "composite"
 )
 
 // A KeySource locates a message's key. The zero value is the MessageId.
 //
 // The correlation ID, sequence number, lock token and timestamps are not offered, because they can
 // change when a sender retries.
-type KeySource struct{ source }
+type KeySource struct {
+	source
+	// An array keeps the type comparable. count exceeds its length if there were too many parts.
+	parts [maxKeyParts]source
+	count int
+}
 
 // FromProperty uses a string application property as the key.
-func FromProperty(name string) KeySource { return KeySource{source{formProperty, name}} }
+func FromProperty(name string) KeySource { return KeySource{source: source{formProperty, name}} }
 
 // FromBody uses the string or integer at a JSON pointer (RFC 6901) in [Message.Body] as the key.
-func FromBody(pointer string) KeySource { return KeySource{source{formBody, pointer}} }
+func FromBody(pointer string) KeySource { return KeySource{source: source{formBody, pointer}} }
 
 // FromCloudEvents takes the key from a CloudEvent's source and id attributes, in binary or
 // structured mode.
-func FromCloudEvents() KeySource { return KeySource{source{form: formCloudEvents}} }
+func FromCloudEvents() KeySource { return KeySource{source: source{form: formCloudEvents}} }
 
 // ParseKeySource parses "message-id", "property:NAME", "body:/json/pointer" or "cloudevents". The
-// empty string means the MessageId.
+// empty string means the MessageId. A list of these is a [CompositeKey]:
+//
+//	body:/id,body:/eventTime
+//
+// A comma that no source follows is part of the name, as in "body:/a,b". As in a partition source,
+// each may have the prefix "verbatim:".
 func ParseKeySource(text string) (KeySource, error) {
-	s, err := parseSource("key source", text, formMessageID, formCloudEvents)
-	return KeySource{s}, err
+	const setting = "key source"
+
+	var parts []KeySource
+	for _, part := range splitKeySource(text) {
+		if place, ok := strings.CutPrefix(part, string(verbatim)); ok && place != "" {
+			part = place
+		}
+
+		s, err := parseSource(setting, part, formMessageID, formCloudEvents)
+		if err != nil {
+			return KeySource{}, err
+		}
+		parts = append(parts, KeySource{source: s})
+	}
+
+	key := CompositeKey(parts...)
+	return key, key.validate(setting)
 }
 
 // String returns the textual form.
-func (s KeySource) String() string { return s.text(formMessageID) }
+func (s KeySource) String() string {
+	var texts []string
+	for _, part := range s.sources() {
+		texts = append(texts, part.text(formMessageID))
+	}
+	return strings.Join(texts, ",")
+}
 
 // parseSource parses a named form or one of words, the first of which is the default.
 func parseSource(setting, text string, words ...string) (source, error) {

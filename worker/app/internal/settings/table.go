@@ -220,7 +220,8 @@ func (d *draft) messageSettings() []Setting {
 			Flag:     "key",
 			Default:  "message-id",
 			Value:    flagvalue.New("string", &d.worker.Admission.KeySource, admission.ParseKeySource),
-			Help:     "source of the idempotency key: message-id, property:NAME, body:/json/pointer or cloudevents",
+			Help: "source of the idempotency key: message-id, property:NAME, body:/json/pointer or cloudevents, " +
+				"or several separated by commas",
 		},
 		{
 			Variable: "WORKER_PARTITION",

@@ -1,5 +1,5 @@
-// Command senders stores orders from NServiceBus, MassTransit and plain XML senders, each on its own
-// queue.
+// Command senders stores orders from NServiceBus, MassTransit, Rebus, Event Grid and plain XML
+// senders, each on its own queue.
 package main
 
 import (
@@ -14,7 +14,10 @@ import (
 )
 
 func main() {
-	app.Main(app.Program{Name: "senders", Sources: []app.Program{nServiceBus(), massTransit(), xmlOrders()}})
+	app.Main(app.Program{
+		Name:    "senders",
+		Sources: []app.Program{nServiceBus(), massTransit(), rebus(), eventGrid(), xmlOrders()},
+	})
 }
 
 func nServiceBus() app.Program {
@@ -36,6 +39,27 @@ func massTransit() app.Program {
 		Handler: worker.Route(worker.ByMassTransitType, map[string]worker.Handler{
 			"urn:message:Shop:OrderPlaced": worker.HandlerFunc(storeOrder),
 		}, worker.IgnoreUnknown),
+	}
+}
+
+func rebus() app.Program {
+	return app.Program{
+		Name:  "rebus",
+		Types: []string{"order"},
+		Key:   admission.FromProperty("rbs2-msg-id"),
+		Handler: worker.Route(worker.ByProperty("rbs2-msg-type"), map[string]worker.Handler{
+			"Shop.OrderPlaced": worker.Typed(storeTypedOrder),
+		}, worker.IgnoreUnknown),
+	}
+}
+
+// eventGrid reads events from a source that reuses its IDs.
+func eventGrid() app.Program {
+	return app.Program{
+		Name:    "eventgrid",
+		Types:   []string{"order"},
+		Key:     admission.CompositeKey(admission.FromBody("/id"), admission.FromBody("/eventTime")),
+		Handler: worker.HandlerFunc(storeOrder),
 	}
 }
 

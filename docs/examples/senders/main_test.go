@@ -83,3 +83,53 @@ func TestXML_ComparesBytes(t *testing.T) {
 
 	require.Equal(t, []string{"ContentConflict"}, process(t, env, xmlOrders()))
 }
+
+func TestRebus_RoutesTypesWithAnAssembly(t *testing.T) {
+	t.Parallel()
+
+	env := apptest.Start(t, nil)
+	for _, kind := range []string{"Shop.OrderPlaced, Shop", "Shop.OrderPlaced, Shop.Contracts", "Shop.OrderPlaced"} {
+		env.SendMessages(&azservicebus.Message{
+			Body:                  []byte(`{"sku":"chair"}`),
+			ApplicationProperties: map[string]any{"rbs2-msg-id": "1", "rbs2-msg-type": kind},
+		})
+	}
+
+	w := env.Work(rebus(), "--concurrency=1")
+	env.WaitUntilSettled(time.Minute)
+	counts := w.Stop()
+	require.Equal(t, 1, counts["created"])
+	require.Equal(t, 2, counts["duplicate"])
+}
+
+func TestMassTransit_EnvelopeConfirmsTheID(t *testing.T) {
+	t.Parallel()
+	env := apptest.Start(t, nil)
+	const envelope = `{"messageId":"3f2504e0-4f89-41d3-9a0c-0305e82c3301",` +
+		`"messageType":["urn:message:Shop:OrderPlaced"],"message":{"sku":"chair"}}`
+
+	env.Send("3f2504e04f8941d39a0c0305e82c3301", envelope)
+	env.Send("00000000000000000000000000000001", envelope)
+	report := env.Run(massTransit(), "check", "--peek=5")
+	require.Contains(t, report, "1 message(s) have a MessageId that looks assigned")
+
+	w := env.Work(massTransit())
+	env.WaitUntilSettled(time.Minute)
+	require.Equal(t, 1, w.Stop()["assigned_ids"])
+}
+
+func TestEventGrid_KeyIncludesTheTime(t *testing.T) {
+	t.Parallel()
+	env := apptest.Start(t, nil)
+	env.Send("1", `{"id":"e-7","eventTime":"2026-03-01T10:00:00Z"}`)
+	env.Send("2", `{"id":"e-7","eventTime":"2026-03-01T10:00:00Z"}`)
+	env.Send("3", `{"id":"e-7","eventTime":"2026-03-02T10:00:00Z"}`)
+
+	w := env.Work(eventGrid(), "--concurrency=1")
+	env.WaitUntilSettled(time.Minute)
+	counts := w.Stop()
+	require.Equal(t, 2, counts["created"])
+	require.Equal(t, 1, counts["duplicate"])
+
+	require.Contains(t, env.Run(eventGrid(), "get", `["e-7","2026-03-01T10:00:00Z"]`), "committed")
+}

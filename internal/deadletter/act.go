@@ -251,7 +251,7 @@ func (a *attempt) reprocess(ctx context.Context, l *DeadLetter) bool {
 			"It was interrupted before the commit was confirmed. It is safe to reprocess it again.")
 	case a.settings.Claims && (a.step.Action == Edit || a.Command.Origin == FromFile) &&
 		a.Examine(ctx, l).Verdict.First() == Resolve:
-		return a.setResult(Rejected, detailOf(result)+" "+resolveThroughQueue)
+		return a.setResult(Rejected, detailOf(result)+" "+resolveByKey)
 	}
 
 	return a.setResult(Rejected, detailOf(result))

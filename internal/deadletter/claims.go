@@ -39,7 +39,7 @@ type Claims struct {
 	}
 	// Apply stores a finding, as [worker.Pipeline.ResolveClaim] does.
 	Apply func(ctx context.Context, claim worker.Record, step string, done bool, outcome []byte) error
-	// Partition converts user input to a partition key value.
+	// Partition, if set, converts user input to a partition key value.
 	Partition func(value string) (string, error)
 	// FormerConsumers are the source's consumer names before migrations.
 	FormerConsumers []string
@@ -183,8 +183,10 @@ func (c Claims) locate(ctx context.Context, q ClaimQuery) (places []Location, er
 	}
 
 	partitions := []string{q.Partition}
-	if typed, err := c.Partition(q.Partition); err == nil && q.Partition != "" && typed != q.Partition {
-		partitions = append(partitions, typed)
+	if q.Partition != "" && c.Partition != nil {
+		if typed, err := c.Partition(q.Partition); err == nil && typed != q.Partition {
+			partitions = append(partitions, typed)
+		}
 	}
 
 	for _, id := range ids {

@@ -169,12 +169,12 @@ func TestEdit_InDoubtIsResolvedThroughTheQueue(t *testing.T) {
 
 		n := w.exhausted()
 		w.declines = worker.InDoubt(errTest)
-		require.Contains(t, w.rekey(n, "pay2").Detail, "--as resubmit")
+		require.Contains(t, w.rekey(n, "pay2").Detail, "claims list")
 		time.Sleep(2 * time.Minute)
 
 		w.declines = nil
-		requireRefused(t, w.rekey(n, "pay2"), "--as resubmit")
-		requireRefused(t, w.importAs(newKey(deadletter.Reprocess), w.export(n), "pay2"), "--as resubmit")
+		requireRefused(t, w.rekey(n, "pay2"), "claims list")
+		requireRefused(t, w.importAs(newKey(deadletter.Reprocess), w.export(n), "pay2"), "claims list")
 
 		send := newKey(deadletter.Resubmit)
 		send.Choice.Acknowledged = true
@@ -186,6 +186,34 @@ func TestEdit_InDoubtIsResolvedThroughTheQueue(t *testing.T) {
 		require.Equal(t, deadletter.Resolved, w.act(resolve, n+1)[0].Result)
 		require.Equal(t, 2, w.calls)
 	})
+}
+
+func TestEdit_InDoubtIsResolvedByKey(t *testing.T) {
+	for as, calls := range map[string]int{"done": 2, "not-done": 3} {
+		withTill(t, worker.Intervene, func(t *testing.T, w *till) {
+			w.settings.ManualClaims = true
+			w.review = w.reviewer()
+
+			n := w.exhausted()
+			w.declines = worker.InDoubt(errTest)
+			require.Equal(t, deadletter.Rejected, w.rekey(n, "pay2").Result)
+			w.declines = nil
+
+			claims := deadletter.Claims{Reviewer: w.review, Store: w.store, Apply: w.pipeline.ResolveClaim}
+			claim, err := claims.Find(t.Context(), deadletter.ClaimQuery{Value: "pay2"})
+			require.NoError(t, err)
+
+			resolve := command(deadletter.Resolve)
+			if as == "done" {
+				resolve.Choice.Resolution = deadletter.Resolution{Done: true, Outcome: []byte("1")}
+			}
+			_, err = claims.Resolve(t.Context(), claim, 0, resolve)
+			require.NoError(t, err)
+
+			require.Equal(t, deadletter.Applied, w.rekey(n, "pay2").Result)
+			require.Equal(t, calls, w.calls)
+		})
+	}
 }
 
 func TestDiscard_WarnsOfTheCallsOfAFailedCorrection(t *testing.T) {

@@ -132,7 +132,7 @@ func (r *Reviewer) compareEdit(original, edited Item, c Choice) EditPreview {
 		p.Refused = "Different content is already stored under this key, and an edit never overwrites it. " +
 			"To store this message in addition, give it a new key."
 	case v.First() == Resolve:
-		p.Refused = "The edited message was attempted before. " + resolveThroughQueue
+		p.Refused = "The edited message was attempted before. " + resolveByKey
 	case v.Resumable:
 		p.Sentence = "Continues an earlier attempt of the edited message. " + callsRecorded
 		if !c.NewKey {

@@ -119,7 +119,7 @@ func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.
 		switch {
 		case c.Importing:
 			if a == Reprocess {
-				o.Refused = manual + resolveThroughQueue
+				o.Refused = manual + resolveByKey
 			}
 		case !c.Restoring:
 			o.Refused = manual + "Resolve the claim first."

@@ -11,8 +11,8 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// resolveThroughQueue is the advice for a claim of an edited or imported message.
-const resolveThroughQueue = "Its call is in doubt, and this version of the message has no dead letter. Resolve its " +
+// resolveByKey is the advice for a claim of an edited or imported message.
+const resolveByKey = "Its call is in doubt, and this version of the message has no dead letter. Resolve its " +
 	"claim on the overview, or with claims list and claims resolve. Then repeat this action."
 
 // pendingSteps returns the names of the steps that a claim leaves in doubt.

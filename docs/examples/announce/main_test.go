@@ -147,16 +147,3 @@ func TestAnnounce_OperatorSendsOutbox(t *testing.T) {
 	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "No messages are waiting") })
 	require.Regexp(t, `send-outbox.*o-.*ticket 4711`, env.Run(program(), "deadletter", "log"))
 }
-
-func TestAnnounce_SchedulesRelease(t *testing.T) {
-	t.Parallel()
-	env := newShop(t)
-	env.Work(program())
-	env.Send("o-1", `{"sku":"chair","quantity":4,"holdMinutes":30}`)
-	env.WaitUntilSettled(time.Minute)
-
-	counts, err := env.Services.Broker.Counts("stock")
-	require.NoError(t, err)
-	require.Equal(t, 1, counts.Active)
-	require.Equal(t, 1, counts.Scheduled)
-}

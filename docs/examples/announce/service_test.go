@@ -9,11 +9,12 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-func TestAnnounce_HoldsStockForAWhile(t *testing.T) {
+func TestAnnounce_SchedulesRelease(t *testing.T) {
 	t.Parallel()
 	apptest.Test(t, program(), func(t *testing.T, s *apptest.Service) {
 		s.When("o-1", "", `{"sku":"chair","quantity":4,"holdMinutes":15}`).ThenCommitted()
 
+		require.Zero(t, s.ThenSent("stock", "ReserveStock", `{"sku":"chair"}`).ScheduledAt)
 		release := s.ThenSent("stock", "ReleaseUnlessPaid", `{"sku":"chair"}`)
 		require.WithinDuration(t, time.Now().Add(15*time.Minute), release.ScheduledAt, time.Second)
 	}, "WORKER_DESTINATIONS=order-events,stock")

@@ -52,7 +52,7 @@ func TestRetries_ListAndRetryNow(t *testing.T) {
 	var running sync.WaitGroup
 	running.Go(func() { _ = w.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	health := httptest.NewServer(sources{{name: cfg.Source, worker: w}}.healthHandler())
+	health := httptest.NewServer(sources{{name: cfg.Source, worker: w}}.healthHandler(false))
 	t.Cleanup(health.Close)
 	variables["WORKER_HEALTH_ADDRESS"] = health.Listener.Addr().String()
 
@@ -91,7 +91,7 @@ func TestRetries_ServedOnlyLocally(t *testing.T) {
 		r.RemoteAddr = tt.peer
 		response := httptest.NewRecorder()
 
-		sources{{}}.healthHandler().ServeHTTP(response, r)
+		sources{{}}.healthHandler(false).ServeHTTP(response, r)
 		require.Equal(t, tt.want, response.Code)
 	}
 }

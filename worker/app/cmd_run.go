@@ -80,7 +80,7 @@ func runWorkers(ctx context.Context, configs []config, sys system) error {
 		return err
 	}
 
-	stopHealth, err := serveHealth(process.Listen.Health, sources.healthHandler(), t.log)
+	stopHealth, err := serveHealth(process.Listen.Health, sources.healthHandler(sources.servesRoutes(process)), t.log)
 	if err != nil {
 		return err
 	}
@@ -115,11 +115,10 @@ const defaultGCPercent = 400
 
 // A source is the worker of one queue or subscription. Sources share nothing that could block.
 type source struct {
-	name     string // empty in a program that has no sources
-	worker   *worker.Worker
-	store    driver.Store
-	outcomes *summary
-	env      *Env
+	name   string // empty in a program that has no sources
+	worker *worker.Worker
+	store  driver.Store
+	env    *Env
 	// newWorker made worker. A harness calls it again.
 	newWorker func() (*worker.Worker, error)
 }
@@ -156,7 +155,7 @@ func openSource(ctx context.Context, sys system, c config, t *telemetry) (*sourc
 		return nil, err
 	}
 
-	s := &source{name: c.Source, store: store, outcomes: newSummary(own.log, c), env: env}
+	s := &source{name: c.Source, store: store, env: env}
 	s.newWorker = func() (*worker.Worker, error) {
 		wc := c.workerConfig(&own)
 		wc.Observer = s
@@ -174,7 +173,7 @@ func openSource(ctx context.Context, sys system, c config, t *telemetry) (*sourc
 
 // Observe implements [worker.Observer].
 func (s *source) Observe(e worker.Event) {
-	s.outcomes.Observe(e)
+	s.env.outcomes.Observe(e)
 	for _, o := range s.env.observers {
 		o.Observe(e)
 	}
@@ -203,7 +202,7 @@ func (all sources) run(ctx context.Context, serveRoutes func(context.Context) er
 				return h.Work(ctx, s.forHarness())
 			}
 
-			defer s.outcomes.start()()
+			defer s.env.outcomes.start()()
 			return s.worker.Run(ctx)
 		})
 	}

@@ -28,7 +28,7 @@ type Env struct {
 	// [Program.Credential] is not set.
 	Credential azcore.TokenCredential
 	// Committer commits HTTP requests to the source's store, with its partition source and
-	// destinations.
+	// destinations. Pass it to package workerhttp.
 	Committer *worker.Committer
 	// Serving is true for the run command. Start background work only then.
 	Serving bool
@@ -37,6 +37,7 @@ type Env struct {
 
 	process   Process
 	handler   worker.Handler
+	outcomes  *summary
 	routes    []route
 	checks    []readinessCheck
 	observers []worker.Observer
@@ -50,8 +51,18 @@ type storeHolder = driver.Holder
 func (e *Env) Getenv(name string) string { return e.process.getenv(name) }
 
 // Handle adds a route, with a pattern of [http.ServeMux], that the run command serves on
-// WORKER_HTTP_ADDRESS. The handler must authenticate callers and limit request bodies itself.
+// WORKER_HTTP_ADDRESS. A handler that does not come from package workerhttp must authenticate callers
+// and limit request bodies itself. If h has a method "Validate() error", run calls it at startup.
 func (e *Env) Handle(pattern string, h http.Handler) { e.routes = append(e.routes, route{pattern, h}) }
+
+// Read returns the current version of a Cosmos DB document, or [worker.ErrNotFound]. partition has
+// the form of [worker.Message.Partition], and defaults to id. Unlike the other methods, it may be
+// called at any time and concurrently.
+//
+// A route whose path or body names the partition is simpler with workerhttp.API.Read.
+func (e *Env) Read(ctx context.Context, partition, id string) (worker.State, error) {
+	return driver.Held(e).Read(ctx, partition, id)
+}
 
 // Ready adds a check to /readyz and to the check command. It may be called concurrently and has two
 // seconds. Its error is shown to the prober, so it must not contain secrets. A failure does not
@@ -76,6 +87,7 @@ func (c config) setUp(ctx context.Context, sys system, store driver.Store, t *te
 		storeHolder: driver.Hold(store),
 		process:     sys.Process,
 		handler:     c.program.Handler,
+		outcomes:    newSummary(t.log, c),
 	}
 	if c.program.Setup == nil {
 		return e, nil
@@ -88,6 +100,7 @@ func (c config) setUp(ctx context.Context, sys system, store driver.Store, t *te
 	// The committer gets a separate sender, because requests may still be draining when the worker
 	// closes its own.
 	wc := c.workerConfig(t)
+	wc.Observer = e.outcomes
 	committer, err := worker.NewCommitter(wc, store)
 	if err != nil {
 		return nil, withCode(exitUsage, err)

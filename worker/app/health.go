@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/orderworker/orderworker/worker"
@@ -41,18 +42,23 @@ func (e *Env) problems(ctx context.Context) []worker.Problem {
 
 // healthHandler serves /livez and /readyz. The process is ready when all its sources are. Liveness
 // and /readyz?latch run no readiness checks, so a slow dependency cannot cause a restart.
-func (all sources) healthHandler() http.Handler {
+//
+// A process with an API stays in service while only its consumers have problems, because requests
+// need just the store. The body still lists them.
+func (all sources) healthHandler(hasAPI bool) http.Handler {
 	serve := func(readiness bool) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			latch := r.URL.Query().Has("latch")
-			ready, started := true, true
+			ready, started, serving := true, true, hasAPI
 			each := map[string]worker.Health{}
 			for _, s := range all {
 				health := s.worker.Health()
+				serving = serving && health.Started && !slices.ContainsFunc(health.Problems, stopsRequests)
 				if readiness && !latch {
 					failed := s.env.problems(r.Context())
 					health.Problems = append(health.Problems, failed...)
 					health.Ready = health.Ready && len(failed) == 0
+					serving = serving && len(failed) == 0
 				}
 				each[s.name] = health
 				ready = ready && health.Ready
@@ -66,7 +72,7 @@ func (all sources) healthHandler() http.Handler {
 
 			w.Header().Set("Content-Type", "application/json")
 			w.Header().Set("Cache-Control", "no-store")
-			if readiness && !ready && (!latch || !started) {
+			if readiness && !ready && !serving && (!latch || !started) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 
@@ -81,6 +87,8 @@ func (all sources) healthHandler() http.Handler {
 	mux.HandleFunc("POST /retries", all.serveRetries)
 	return mux
 }
+
+func stopsRequests(p worker.Problem) bool { return p.Part == "store" || p.Part == "stopping" }
 
 // healthServer sets every timeout, so a peer cannot hold a connection indefinitely.
 func healthServer(h http.Handler) *http.Server {

@@ -63,6 +63,18 @@ func summaryKeys() []worker.EventKind {
 	}
 }
 
+// requestKeys lists the counts that a summary line has unless they are zero.
+func requestKeys() []worker.EventKind {
+	return []worker.EventKind{
+		worker.EventRequestCommitted,
+		worker.EventRequestRepeated,
+		worker.EventRequestIgnored,
+		worker.EventRequestRead,
+		worker.EventRequestRejected,
+		worker.EventRequestFailed,
+	}
+}
+
 // Observe implements [worker.Observer].
 func (s *summary) Observe(e worker.Event) {
 	s.mu.Lock()
@@ -84,6 +96,12 @@ func (s *summary) Observe(e worker.Event) {
 	case worker.EventRedelivered, worker.EventDuplicate:
 		s.log.LogAttrs(context.Background(), slog.LevelInfo, "message already committed",
 			append(of, slog.String("document_id", e.DocumentID))...)
+	case worker.EventRequestCommitted:
+		s.log.LogAttrs(context.Background(), slog.LevelInfo, "request committed",
+			of[0], slog.String("document_id", e.DocumentID))
+	case worker.EventRequestRepeated:
+		s.log.LogAttrs(context.Background(), slog.LevelInfo, "request already committed",
+			of[0], slog.String("document_id", e.DocumentID))
 	case worker.EventRetried:
 		if e.Cause == worker.CauseStateMoved {
 			return // an expected conflict with a concurrent message
@@ -117,6 +135,12 @@ func (s *summary) report() {
 	for _, kind := range summaryKeys() {
 		total += counts[kind]
 		attrs = append(attrs, slog.Int(string(kind), counts[kind]))
+	}
+	for _, kind := range requestKeys() {
+		if n := counts[kind]; n > 0 {
+			total += n
+			attrs = append(attrs, slog.Int(string(kind), n))
+		}
 	}
 
 	if assigned > 0 {

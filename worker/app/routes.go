@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
@@ -27,22 +28,32 @@ func newMux(routes []route) (mux *http.ServeMux, err error) {
 
 	mux = http.NewServeMux()
 	for _, r := range routes {
+		if v, ok := r.handler.(interface{ Validate() error }); ok {
+			if err := v.Validate(); err != nil {
+				return nil, usageErrorf("invalid HTTP route %q: %v", r.pattern, err)
+			}
+		}
 		mux.Handle(r.pattern, r.handler)
 	}
 
 	return mux, nil
 }
 
+// servesRoutes reports whether the process has an HTTP API.
+func (all sources) servesRoutes(c config) bool {
+	return c.Listen.HTTP != settings.Off && slices.ContainsFunc(all, func(s *source) bool { return len(s.env.routes) > 0 })
+}
+
 // listenForRoutes returns a function that serves the program's routes until its context ends and
 // then drains them. They have a separate port, so exposing them does not expose health details.
 func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(context.Context) error, err error) {
+	if !all.servesRoutes(c) {
+		return func(context.Context) error { return nil }, nil
+	}
+
 	var routes []route
 	for _, s := range all {
 		routes = append(routes, s.env.routes...)
-	}
-
-	if len(routes) == 0 || c.Listen.HTTP == settings.Off {
-		return func(context.Context) error { return nil }, nil
 	}
 
 	mux, err := newMux(routes)

@@ -23,8 +23,11 @@ func parseClients(list string) (clients, error) {
 	return c, nil
 }
 
-func (c clients) authenticate(r *http.Request) (name string, ok bool) {
+func (c clients) authenticate(r *http.Request, _ []byte) (string, error) {
 	name, password, _ := r.BasicAuth()
 	want, known := c[name]
-	return name, known && subtle.ConstantTimeCompare([]byte(password), []byte(want)) == 1
+	if !known || subtle.ConstantTimeCompare([]byte(password), []byte(want)) != 1 {
+		return "", errors.New("unknown client or wrong password")
+	}
+	return name, nil
 }

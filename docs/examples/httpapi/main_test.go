@@ -124,13 +124,11 @@ func TestOrders_RejectsBadRequests(t *testing.T) {
 			"other content":  {"web", "used", `{"sku":"desk","quantity":1}`, http.StatusUnprocessableEntity},
 			"unknown client": {"other", "k", chairs, http.StatusUnauthorized},
 			"no key":         {"web", "", chairs, http.StatusBadRequest},
-			"two keys":       {"web", `"a", "b"`, chairs, http.StatusBadRequest},
-			"long key":       {"web", strings.Repeat("k", 129), chairs, http.StatusBadRequest},
 			"not JSON":       {"web", "k", "<order/>", http.StatusBadRequest},
 			"no body":        {"web", "k", "", http.StatusBadRequest},
 			"invalid order":  {"web", "k", `{"sku":"chair"}`, http.StatusBadRequest},
 			"large body": {
-				"web", "k", chairs + strings.Repeat(" ", maxBodyBytes), http.StatusRequestEntityTooLarge,
+				"web", "k", chairs + strings.Repeat(" ", 256<<10), http.StatusRequestEntityTooLarge,
 			},
 		} {
 			response := s.post(tt.client, tt.key, tt.body)

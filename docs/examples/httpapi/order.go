@@ -5,8 +5,10 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"net/http"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/workerhttp"
 )
 
 type order struct {
@@ -15,9 +17,8 @@ type order struct {
 	Quantity int    `json:"quantity"`
 }
 
-func placeOrder(_ context.Context, m worker.Message) (worker.Effects, error) {
-	var o order
-	if err := json.Unmarshal(m.Body, &o); err != nil || o.SKU == "" || len(o.SKU) > 100 || o.Quantity < 1 {
+func placeOrder(_ context.Context, _ worker.Message, o order) (worker.Effects, error) {
+	if o.SKU == "" || len(o.SKU) > 100 || o.Quantity < 1 {
 		return worker.Effects{}, worker.Reject("InvalidOrder",
 			errors.New("an order needs a sku of up to 100 bytes and a quantity of at least 1"))
 	}
@@ -29,7 +30,6 @@ func placeOrder(_ context.Context, m worker.Message) (worker.Effects, error) {
 	}
 
 	effects := worker.Create(worker.Document{Type: "order", Content: content}).
-		Send(worker.Outgoing{Name: "reserve", To: "stock", Subject: "ReserveStock", Body: content})
-	effects.Outcome = content
-	return effects, nil
+		Send(worker.JSONMessage("stock", "ReserveStock", o))
+	return workerhttp.Respond(effects, http.StatusCreated, o)
 }

@@ -1,39 +1,43 @@
-// Command ordering accepts orders over HTTP, reserves stock, requests payment and cancels orders
-// that are not paid in time. Its container is partitioned on /tenantId and /storeId, so an order and
-// its stock change in one transaction.
+// Command ordering accepts orders over HTTP, reserves stock, asks a provider for payment, and cancels
+// orders that are not paid in time.
 package main
 
 import (
 	"context"
-	"errors"
-	"time"
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app"
+	"github.com/orderworker/orderworker/worker/workerhttp"
 )
 
-func main() { app.Main(program(15 * time.Minute)) }
+var program = app.Program{
+	Name:         "ordering",
+	Changes:      true,
+	Partition:    admission.MustParsePartitionSource("string:body:/store"),
+	Destinations: []string{"orders", "refunds"},
+	Setup:        setup,
+}
 
-func program(payWithin time.Duration) app.Program {
-	return app.Program{
-		Name:         "ordering",
-		Changes:      true,
-		Partition:    admission.MustParsePartitionSource("string:body:/tenantId,string:body:/storeId"),
-		Destinations: []string{"orders", "payments"},
-		Handler: worker.Route(worker.BySubject, map[string]worker.Handler{
-			"PaymentReceived": worker.Typed(pay),
-			"PaymentFailed":   worker.Typed(cancel),
-			"PaymentTimedOut": worker.Typed(cancel),
-		}, worker.RejectUnknown),
-		Setup: func(_ context.Context, env *app.Env) (worker.Handler, error) {
-			token := env.Getenv("STOREFRONT_TOKEN")
-			if token == "" && env.Serving {
-				return nil, errors.New("set STOREFRONT_TOKEN to the bearer token for POST /orders")
-			}
+func main() { app.Main(program) }
 
-			env.Handle("POST /orders", serve(env, token, place(payWithin)))
-			return nil, nil
-		},
+func setup(_ context.Context, env *app.Env) (worker.Handler, error) {
+	shop := workerhttp.API{
+		Committer:    env.Committer,
+		Authenticate: workerhttp.BearerToken("shop", env.Getenv("SHOP_TOKEN")),
 	}
+	env.Handle("POST /stores/{store}/orders", shop.Commit(worker.Typed(place)))
+	env.Handle("GET /stores/{store}/orders/{orderId}", shop.Read(worker.Typed(show)))
+
+	webhooks := workerhttp.API{
+		Committer:    env.Committer,
+		Authenticate: workerhttp.Signature("provider", "X-Signature", env.Getenv("PROVIDER_SECRET")),
+		Key:          "body:/eventId",
+	}
+	env.Handle("POST /webhooks/paid", webhooks.Commit(worker.Typed(pay)))
+
+	return worker.Route(worker.BySubject, map[string]worker.Handler{
+		"Charge":  worker.Typed(provider{env.Getenv("PROVIDER_URL")}.charge),
+		"Timeout": worker.Typed(expire),
+	}, worker.RejectUnknown), nil
 }

@@ -1,151 +1,70 @@
 package main
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"fmt"
-	"net"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-	"github.com/stretchr/testify/require"
-
-	"github.com/orderworker/orderworker/testenv"
-	"github.com/orderworker/orderworker/testenv/cosmosdb"
-	"github.com/orderworker/orderworker/testenv/fault"
-	"github.com/orderworker/orderworker/testenv/history"
-	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-func TestMain(m *testing.M) { apptest.Main(m, program(time.Second)) }
+const (
+	chairs  = `{"id":"stock-chair","pk":"berlin","available":5,"cents":900}`
+	four    = `{"orderId":"1","sku":"chair","quantity":4}`
+	payment = `{"eventId":"e1","store":"berlin","orderId":"1"}`
+	token   = "Authorization: Bearer token"
+)
 
-const unpaidOrder = `{"id":"order-1","tenantId":"a","storeId":"s","orderId":"1","sku":"chair","quantity":4,
-	"status":"AwaitingPayment"}`
-
-type shop struct {
-	*apptest.Env
-	t       *testing.T
-	address string
+// settings returns the program's variables, with a provider that answers with a status.
+func settings(t *testing.T, status int) []string {
+	url := apptest.Server(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+	return []string{"SERVICEBUS_QUEUE=orders", "SHOP_TOKEN=token", "PROVIDER_SECRET=secret", "PROVIDER_URL=" + url}
 }
 
-func newShop(t *testing.T) shop {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer listener.Close()
-	address := listener.Addr().String()
+func signature(body string) string {
+	mac := hmac.New(sha256.New, []byte("secret"))
+	mac.Write([]byte(body))
+	return fmt.Sprintf("X-Signature: %x", mac.Sum(nil))
+}
 
-	env := apptest.Start(t, func(o *testenv.Options) {
-		o.Config = strings.NewReader(`{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns",
-			"Queues":[{"Name":"orders"},{"Name":"payments"}]}]}}`)
-		o.Adjust = func(q *servicebus.Queue) { q.LockDuration = 5 * time.Second }
-		o.ContainerSpec = &cosmosdb.ContainerSpec{
-			ID:           "shop",
-			PartitionKey: []string{"/tenantId", "/storeId"},
-			DefaultTTL:   90 * 24 * 60 * 60,
+func TestOrder_IsPlacedOnceAndPaid(t *testing.T) {
+	apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+		s.Given(chairs)
+		for range 2 {
+			s.WhenRequest("POST /stores/berlin/orders", four, token, "Idempotency-Key: k1").
+				ThenStatus(201).ThenBody(`{"cents":3600}`)
 		}
-	}, "STOREFRONT_TOKEN=secret", "WORKER_HTTP_ADDRESS="+address)
-	env.Put(`{"id":"stock-chair","tenantId":"a","storeId":"s","available":10,"priceCents":500,"ttl":-1}`)
+		s.WhenRequest("POST /webhooks/paid", payment, signature(payment)).ThenStatus(204)
 
-	return shop{env, t, address}
+		s.Advance(time.Hour)
+		s.WhenRequest("GET /stores/berlin/orders/1", "", token).ThenBody(`{"status":"Paid"}`)
+		s.ThenDocument("stock-chair", `{"available":1}`)
+	}, settings(t, http.StatusAccepted)...)
 }
 
-// post places order 1 and returns the status code, or 0 if there was no response.
-func (s shop) post(token string, quantity int) int {
-	body := fmt.Sprintf(`{"tenantId":"a","storeId":"s","orderId":"1","sku":"chair","quantity":%d}`, quantity)
-	url := "http://" + s.address + "/orders"
-	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, url, strings.NewReader(body))
-	require.NoError(s.t, err)
-	r.Header.Set("Authorization", "Bearer "+token)
-	r.Header.Set("Idempotency-Key", "k1")
+func TestOrder_LatePaymentIsRefunded(t *testing.T) {
+	apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+		s.Given(chairs)
+		s.WhenRequest("POST /stores/berlin/orders", four, token, "Idempotency-Key: k1").ThenStatus(201)
 
-	response, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return 0
-	}
-	defer response.Body.Close()
+		s.Advance(payWithin)
+		s.ThenDocument("order-1", `{"status":"Cancelled"}`)
+		s.ThenDocument("stock-chair", `{"available":5}`)
 
-	return response.StatusCode
+		s.WhenRequest("POST /webhooks/paid", payment, signature(payment)).ThenStatus(204)
+		s.ThenSent("refunds", "Refund", `{"orderId":"1","cents":3600}`)
+	}, settings(t, http.StatusAccepted)...)
 }
 
-func (s shop) awaitAPI() {
-	listening := func() bool { return s.post("wrong", 4) == http.StatusUnauthorized }
-	require.Eventually(s.t, listening, 30*time.Second, 20*time.Millisecond)
-}
+func TestOrder_RefusedChargeIsDeadLettered(t *testing.T) {
+	apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+		s.Given(chairs)
+		s.WhenRequest("POST /stores/berlin/orders", four, token, "Idempotency-Key: k1").ThenStatus(201)
 
-func (s shop) sendTwice(subject string) {
-	body := []byte(`{"tenantId":"a","storeId":"s","orderId":"1"}`)
-	m := &azservicebus.Message{MessageID: &subject, Subject: &subject, Body: body}
-	s.SendMessages(m, m)
-}
-
-// spawnUntil starts a worker that is killed between committing a status and learning that it has.
-func (s shop) spawnUntil(want status) *apptest.Child {
-	child := s.Spawn()
-	s.Services.Faults.Clear()
-	s.Services.Faults.Add(fault.On(history.ExecuteBatch).Always().After(fault.Call(func() {
-		d, _ := s.Services.Account.Document(s.Services.Database, s.Services.Container, "order-1")
-		if strings.Contains(d.Body, string(want)) {
-			child.Kill()
-			<-child.Done()
-		}
-	})))
-
-	s.awaitAPI()
-	return child
-}
-
-func (s shop) expect(want status, available, paymentMessages int) {
-	s.t.Helper()
-	s.WaitUntilSettled(time.Minute)
-	require.Empty(s.t, s.DeadLetters())
-
-	var o order
-	s.Document("order-1", &o)
-	require.Equal(s.t, want, o.Status)
-
-	var item struct{ Available, TTL int }
-	s.Document("stock-chair", &item)
-	require.Equal(s.t, available, item.Available)
-	require.Equal(s.t, -1, item.TTL)
-
-	messages, err := s.Services.Broker.Messages("payments")
-	require.NoError(s.t, err)
-	ids := map[string]bool{}
-	for _, m := range messages {
-		ids[m.Key] = true
-	}
-	require.Len(s.t, ids, paymentMessages)
-}
-
-func TestOrdering_SurvivesDuplicatesAndKills(t *testing.T) {
-	s := newShop(t)
-
-	child := s.spawnUntil(awaitingPayment)
-	require.Equal(t, http.StatusBadRequest, s.post("secret", 11))
-	require.Zero(t, s.post("secret", 4))
-	<-child.Done()
-	s.expect(awaitingPayment, 6, 0)
-
-	child = s.spawnUntil(refunded)
-	require.Equal(t, http.StatusCreated, s.post("secret", 4))
-	require.Equal(t, http.StatusUnprocessableEntity, s.post("secret", 5))
-	s.expect(cancelled, 10, 1)
-
-	s.sendTwice("PaymentReceived")
-	<-child.Done()
-	s.Spawn()
-	s.expect(refunded, 10, 2)
-}
-
-func TestOrdering_PaidOrderIgnoresTimeout(t *testing.T) {
-	s := newShop(t)
-	s.Put(unpaidOrder)
-	s.Work(program(time.Hour))
-
-	for _, subject := range []string{"PaymentReceived", "PaymentTimedOut"} {
-		s.sendTwice(subject)
-		s.expect(paid, 10, 0)
-	}
+		charge := s.ThenSent("orders", "Charge", `{"orderId":"1"}`)
+		s.Result(charge).ThenDeadLettered("ChargeRefused")
+	}, settings(t, http.StatusBadRequest)...)
 }

@@ -2,116 +2,121 @@ package main
 
 import (
 	"context"
-	"errors"
-	"regexp"
+	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/workerhttp"
 )
 
-type status string
+const payWithin = 15 * time.Minute
 
-const (
-	awaitingPayment status = "AwaitingPayment"
-	paid            status = "Paid"
-	cancelled       status = "Cancelled"
-	refunded        status = "Refunded"
-)
-
-var validID = regexp.MustCompile(`^[\w-]{1,64}$`)
-
-type orderRef struct {
-	TenantID string `json:"tenantId"`
-	StoreID  string `json:"storeId"`
-	OrderID  string `json:"orderId"`
+// A ref identifies an order. Every message and request has one, so all reach the store's partition.
+type ref struct {
+	Store   string `json:"store"`
+	OrderID string `json:"orderId"`
 }
 
 type order struct {
-	orderRef
-	SKU        string `json:"sku"`
-	Quantity   int    `json:"quantity"`
-	TotalCents int    `json:"totalCents"`
-	Status     status `json:"status"`
+	ref
+	SKU      string `json:"sku"`
+	Quantity int    `json:"quantity"`
+	Cents    int    `json:"cents"`
+	Status   string `json:"status"`
 }
 
 // stock is the part of the catalogue's document that ordering uses.
 type stock struct {
-	Available  int `json:"available"`
-	PriceCents int `json:"priceCents"`
+	Available int `json:"available"`
+	Cents     int `json:"cents"`
 }
 
-// place reserves stock, requests payment and schedules the timeout.
-func place(payWithin time.Duration) worker.Handler {
-	return worker.Typed(func(ctx context.Context, m worker.Message, request order) (worker.Effects, error) {
-		if !validID.MatchString(request.OrderID) || request.Quantity < 1 {
-			return reject("InvalidOrder", "an order needs a positive quantity and an orderId such as a UUID")
-		}
+// place reserves stock, starts the payment and schedules the timeout.
+func place(ctx context.Context, m worker.Message, o order) (worker.Effects, error) {
+	if o.OrderID == "" || o.Quantity < 1 {
+		return worker.Effects{}, workerhttp.Reject(http.StatusBadRequest, "InvalidOrder", "Send an orderId and a quantity.")
+	}
 
-		o, err := worker.Load[order](ctx, m, "order-"+request.OrderID)
-		if err != nil {
-			return worker.Effects{}, err
-		}
-		if o.Exists {
-			return reject("OrderExists", "the orderId is in use")
-		}
+	doc, err := worker.Load[order](ctx, m, "order-"+o.OrderID)
+	if err != nil {
+		return worker.Effects{}, err
+	}
+	if doc.Exists {
+		return worker.Effects{}, workerhttp.Reject(http.StatusConflict, "OrderExists", "The orderId is in use.")
+	}
 
-		item, err := worker.Load[stock](ctx, m, "stock-"+request.SKU)
-		if err != nil {
-			return worker.Effects{}, err
-		}
-		if item.Value.Available < request.Quantity {
-			return reject("OutOfStock", "the quantity is not available")
-		}
+	item, err := worker.Load[stock](ctx, m, "stock-"+o.SKU)
+	if err != nil {
+		return worker.Effects{}, err
+	}
+	if item.Value.Available < o.Quantity {
+		return worker.Effects{}, workerhttp.Reject(http.StatusConflict, "OutOfStock", "The quantity is not available.")
+	}
 
-		item.Value.Available -= request.Quantity
-		o.Value = request
-		o.Value.TotalCents = request.Quantity * item.Value.PriceCents
-		o.Value.Status = awaitingPayment
+	item.Value.Available -= o.Quantity
+	o.Cents = o.Quantity * item.Value.Cents
+	o.Status = "Placed"
+	doc.Value = o
 
-		payment := worker.JSONMessage("payments", "PaymentRequested", o.Value)
-		timeout := worker.JSONMessage("orders", "PaymentTimedOut", request.orderRef)
-		timeout.ScheduledAt = time.Now().Add(payWithin)
+	timeout := worker.JSONMessage("orders", "Timeout", o.ref)
+	timeout.ScheduledAt = time.Now().Add(payWithin)
 
-		return worker.Apply(o.Save(), item.Save()).Send(payment, timeout), nil
-	})
+	effects := worker.Apply(doc.Save(), item.Save()).Send(worker.JSONMessage("orders", "Charge", o.ref), timeout)
+	return workerhttp.Respond(effects, http.StatusCreated, o, "Location: orders/"+url.PathEscape(o.OrderID))
+}
+
+func show(ctx context.Context, m worker.Message, r ref) (worker.Effects, error) {
+	doc, err := loadOrder(ctx, m, r)
+	if err != nil {
+		return worker.Effects{}, err
+	}
+	return workerhttp.Respond(worker.Effects{}, http.StatusOK, doc.Value)
 }
 
 // pay completes an order, or refunds a payment that arrives after the cancellation.
-func pay(ctx context.Context, m worker.Message, ref orderRef) (worker.Effects, error) {
-	o, err := worker.Load[order](ctx, m, "order-"+ref.OrderID)
-
-	switch {
-	case err != nil:
+func pay(ctx context.Context, m worker.Message, r ref) (worker.Effects, error) {
+	doc, err := loadOrder(ctx, m, r)
+	if err != nil {
 		return worker.Effects{}, err
-	case !o.Exists:
-		return reject("UnknownOrder", "the order does not exist or has expired; check the payment")
-	case o.Value.Status == awaitingPayment:
-		o.Value.Status = paid
-		return worker.Apply(o.Save()), nil
-	case o.Value.Status == cancelled:
-		o.Value.Status = refunded
-		return worker.Apply(o.Save()).Send(worker.JSONMessage("payments", "RefundRequested", o.Value)), nil
+	}
+
+	switch doc.Value.Status {
+	case "Placed", "Charging":
+		doc.Value.Status = "Paid"
+		return worker.Apply(doc.Save()), nil
+	case "Cancelled":
+		doc.Value.Status = "Refunded"
+		return worker.Apply(doc.Save()).Send(worker.JSONMessage("refunds", "Refund", doc.Value)), nil
 	}
 
 	return worker.Ignore("AlreadyPaid"), nil
 }
 
-// cancel releases the stock reserved for an unpaid order.
-func cancel(ctx context.Context, m worker.Message, ref orderRef) (worker.Effects, error) {
-	o, err := worker.Load[order](ctx, m, "order-"+ref.OrderID)
+// expire cancels an unpaid order and returns its stock.
+func expire(ctx context.Context, m worker.Message, r ref) (worker.Effects, error) {
+	doc, err := loadOrder(ctx, m, r)
 	if err != nil {
 		return worker.Effects{}, err
 	}
-	if o.Value.Status != awaitingPayment {
-		return worker.Ignore("NotAwaitingPayment"), nil
+	if doc.Value.Status != "Placed" && doc.Value.Status != "Charging" {
+		return worker.Ignore("NotOpen"), nil
 	}
 
-	o.Value.Status = cancelled
-	restock := worker.Patch("stock-"+o.Value.SKU, worker.Increment("/available", int64(o.Value.Quantity)))
+	item, err := worker.Load[stock](ctx, m, "stock-"+doc.Value.SKU)
+	if err != nil {
+		return worker.Effects{}, err
+	}
 
-	return worker.Apply(o.Save(), restock), nil
+	doc.Value.Status = "Cancelled"
+	item.Value.Available += doc.Value.Quantity
+	return worker.Apply(doc.Save(), item.Save()), nil
 }
 
-func reject(code, description string) (worker.Effects, error) {
-	return worker.Effects{}, worker.Reject(code, errors.New(description))
+func loadOrder(ctx context.Context, m worker.Message, r ref) (*worker.Doc[order], error) {
+	doc, err := worker.Load[order](ctx, m, "order-"+r.OrderID)
+	if err == nil && !doc.Exists {
+		return nil, workerhttp.Reject(http.StatusNotFound, "UnknownOrder", "The order does not exist.")
+	}
+	return doc, err
 }

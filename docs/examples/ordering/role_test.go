@@ -2,16 +2,22 @@ package main
 
 import (
 	"testing"
-	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/internal/fixture/role"
 )
 
 func TestProgram_RunsUnderTheDeployedRole(t *testing.T) {
-	s := newShop(t)
-	s.Put(unpaidOrder)
-	s.sendTwice("PaymentFailed")
+	s := newShop(t, accept)
+	s.Put(`{"id":"order-1","pk":"berlin","sku":"chair","quantity":4,"status":"Placed"}`)
+	s.SendMessages(&azservicebus.Message{
+		MessageID: new("m1"),
+		Subject:   new("Timeout"),
+		Body:      []byte(`{"store":"berlin","orderId":"1"}`),
+	})
 
-	role.Verify(t, s.Env, program(time.Hour), role.BuiltInRole)
-	s.expect(cancelled, 14, 0)
+	role.Verify(t, s.Env, program, role.BuiltInRole)
+	require.True(t, s.has("stock-chair", `"available":9`))
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -145,21 +144,19 @@ func TestChanges_KeepOrderOfRandomMembers(t *testing.T) {
 	})
 }
 
-func TestGroup_KeepsOrderOfMembers(t *testing.T) {
+func TestGroupCommit_KeepsOrderOfMembers(t *testing.T) {
 	t.Parallel()
 
-	withBank(t, func(b *bank) {
-		r := rand.New(rand.NewPCG(1, 0))
-		model := newShuffled(r, 3, true)
+	withGroups(t, func(b *bank) {
+		model := newShuffled(rand.New(rand.NewPCG(1, 0)), 3, true)
 		model.set("n", "0")
 		b.write(worker.Upsert("a", []byte(model.String())))
 
-		b.addStoreLatency()
-		b.concurrently(12, saving("a", func(v *struct{ N int }) { v.N++ }))
+		b.queued(adding(1), replacing("a"), adding(2))
+		require.Equal(b, []int{3}, b.groupSizes())
 
-		model.set("n", "12")
+		model.set("n", "3")
 		b.requireOrder(b.open(), "a", model)
-		require.Greater(b, slices.Max(b.groupSizes()), 1, "some messages shared a commit")
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"unicode/utf8"
 
+	"github.com/orderworker/orderworker/internal/jsonmerge"
 	"github.com/orderworker/orderworker/internal/oncestep"
 	"github.com/orderworker/orderworker/worker/internal/steps"
 )
@@ -152,9 +153,9 @@ func stepInDoubt(name string) *unresolvedError {
 }
 
 func decodeResult[T any](ledger *steps.Ledger, name string, result []byte) (value T, err error) {
-	if err := json.Unmarshal(result, &value); err != nil {
+	if err := jsonmerge.Unmarshal(result, &value); err != nil {
 		ledger.Reject(name)
-		return value, fmt.Errorf("worker: the result of step %q does not decode as %T: %w", name, value, err)
+		return value, fmt.Errorf("worker: the result of step %q %w", name, err)
 	}
 	return value, nil
 }

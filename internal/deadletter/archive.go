@@ -29,8 +29,8 @@ const (
 const replacedPrefix = "replaced-"
 
 // ErrNotArchived is returned for a message that is not in the archive.
-var ErrNotArchived = errors.New("the message is not in the archive: it has expired, was never archived, " +
-	"or was archived so recently that a replica does not show it yet")
+var ErrNotArchived = errors.New("the message is not in the archive: it has expired, was erased, was never " +
+	"archived, or was archived so recently that a replica does not show it yet")
 
 // Retention returns how long removed messages can be restored.
 func (s Settings) Retention() time.Duration { return cmp.Or(s.ArchiveRetention, 30*24*time.Hour) }

@@ -424,6 +424,9 @@ func (s *search) addRecord(partition string, r worker.Record) {
 		e.Detail = fmt.Sprintf("Stored as %s.", Location{partition, r.DocumentID})
 	}
 
+	if r.Erased {
+		e.Detail += " An operator has erased its outcome, step results and any kept body."
+	}
 	if len(r.MissingParts) > 0 {
 		e.Detail += " Missing documents: " + strings.Join(r.MissingParts, ", ") + "."
 	}

@@ -87,6 +87,7 @@ func (s cosmosStore) Inspect(ctx context.Context, partition, documentID string) 
 	i := driver.Inspection{
 		Record:    found.Record,
 		Documents: []driver.Document{},
+		Body:      found.Record.Body,
 		Cost:      &driver.Cost{Calls: found.Calls, Charge: found.Charge},
 	}
 

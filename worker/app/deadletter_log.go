@@ -66,6 +66,11 @@ func writeLog(ctx context.Context, out io.Writer, journal deadletter.Journal, q 
 			why += "  [" + cell(e.Detail, 120) + "]"
 		}
 
+		subject := cmp.Or(deadletter.ReadableMessageID(e.MessageID), deadletter.Readable(e.DocumentID))
+		if subject == "" && e.Partition != "" {
+			subject = "partition " + e.Partition
+		}
+
 		rows = append(
 			rows,
 			[]any{
@@ -75,7 +80,7 @@ func writeLog(ctx context.Context, out io.Writer, journal deadletter.Journal, q 
 				e.State,
 				e.Result,
 				e.Verdict,
-				cell(cmp.Or(deadletter.ReadableMessageID(e.MessageID), deadletter.Readable(e.DocumentID)), 40),
+				cell(subject, 40),
 				why,
 			},
 		)

@@ -17,10 +17,16 @@ func (r *review) pageSource() (page.Source, error) {
 
 	tracer.Broker = r.broker
 
+	eraser, err := r.eraser()
+	if err != nil {
+		return page.Source{}, err
+	}
+
 	source := page.Source{
 		Name:      r.config.program.Name,
 		Reviewer:  r.Reviewer,
 		Tracer:    tracer,
+		Eraser:    eraser,
 		Partition: r.config.Worker.Admission.Partition.ParseValue,
 		Explain:   r.explain,
 		Pace:      deadletter.Pace{Concurrency: r.config.Worker.Concurrency},

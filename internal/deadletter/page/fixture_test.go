@@ -19,6 +19,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/deadletter/amqpbroker"
+	"github.com/orderworker/orderworker/internal/deadletter/erasure"
 	"github.com/orderworker/orderworker/internal/deadletter/journaltest"
 	"github.com/orderworker/orderworker/internal/deadletter/page"
 	"github.com/orderworker/orderworker/testenv/servicebus"
@@ -38,6 +39,7 @@ type fixture struct {
 	review   *deadletter.Reviewer
 	site     *httptest.Server
 	previews atomic.Int64
+	holding  oneHolding
 	page     *page.Server
 	mu       sync.Mutex
 	entry    string // guarded by mu; the next sign-in path, or "" if none is needed
@@ -104,8 +106,9 @@ func startWith(t *testing.T, kept *memoryJournal, journal deadletter.Journal, ch
 		Settings: w.review.Settings(),
 	}
 
+	eraser := &erasure.Eraser{Reviewer: w.review, Store: &w.holding, Inbox: w.mem, Admitter: admitter}
 	o := page.Options{
-		Sources: []page.Source{{Reviewer: w.review, Tracer: tracer}},
+		Sources: []page.Source{{Reviewer: w.review, Eraser: eraser, Tracer: tracer}},
 		Hosts:   []string{w.site.Listener.Addr().String()},
 		Write:   true,
 		Actor:   "ann",

@@ -96,7 +96,7 @@ func (s *source) find(r *http.Request) (deadletter.Item, error) {
 		l, err := s.Reviewer.Archived(ctx, id)
 		switch {
 		case errors.Is(err, deadletter.ErrNotArchived):
-			return deadletter.Item{}, notFound("This message is not in the archive. It may have expired.")
+			return deadletter.Item{}, notFound("This message is not in the archive. It may have expired or been erased.")
 		case err != nil:
 			return deadletter.Item{}, s.upstream("The archive could not be read", err)
 		}

@@ -62,7 +62,7 @@ func parseTemplates() (map[string]*template.Template, error) {
 
 	for _, name := range []string{
 		"claims",
-		"counts", "dashboard", "edit", "error", "history", "job", "list", "lookup", "message", "outcome", "plan",
+		"counts", "dashboard", "edit", "erase", "error", "history", "job", "list", "lookup", "message", "outcome", "plan",
 	} {
 		t, err := template.New(name).Funcs(functions()).
 			ParseFS(files, "templates/layout.html", "templates/overview.html", "templates/"+name+".html")

@@ -25,6 +25,7 @@ import (
 	"sync"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/deadletter/erasure"
 )
 
 // Options configure a [Server].
@@ -50,6 +51,8 @@ type Source struct {
 	Name     string
 	Reviewer *deadletter.Reviewer
 	Tracer   deadletter.Tracer
+	// Eraser is nil if the store supports no erasure.
+	Eraser *erasure.Eraser
 	// Outbox is nil if the program sends no messages.
 	Outbox Outbox
 	// Claims is nil if the program has none.
@@ -168,6 +171,10 @@ func (s *source) routes() {
 	s.post("/jobs/{id}/stop", s.withJob(s.stopJob))
 
 	s.claimRoutes()
+	if s.Eraser != nil {
+		s.get("/erase", s.previewErasure)
+		s.post("/erase", s.erase)
+	}
 	if s.Retry != nil {
 		s.post("/retries/{sequence}", s.retry)
 	}

@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/erasable"
 	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
@@ -65,6 +66,8 @@ type Store interface {
 
 	// Journal returns the record of operators' actions.
 	Journal() deadletter.Journal
+	// Erasable returns the store's part of the erase command.
+	Erasable() erasable.Store
 	// Inspect returns what is stored for a key. With [worker.ErrNotFound] only the cost is set.
 	Inspect(ctx context.Context, partition, documentID string) (Inspection, error)
 	// Check reports whether the store can be reached and is set up. It changes nothing.
@@ -88,7 +91,7 @@ type Host struct {
 // An Inspection is what the get command shows.
 type Inspection struct {
 	Record worker.Record
-	// Documents is nil in a store that has none. Body is then the message's, if it was kept.
+	// Documents is nil in a store that has none. Body is the message's, if it was kept.
 	Documents []Document
 	Body      []byte
 	// Cost is nil in a store that does not charge for requests.

@@ -1,0 +1,106 @@
+package page
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/deadletter/erasure"
+)
+
+// shownErasures limits each table of the preview.
+const shownErasures = 200
+
+// erasePage previews an erasure.
+type erasePage struct {
+	Query                          erasure.Query
+	HasPartition, NeedsEventSource bool
+	// Problem is why there is no plan for the query.
+	Problem string
+
+	Plan          *erasure.Plan
+	Rows, Pending []erasure.Row
+	// More counts the rows that are not shown.
+	More int
+	// Action is where the confirmation is sent. A form field would not preserve every key.
+	Action string
+	// ReadOnly explains why the user cannot erase.
+	ReadOnly error
+}
+
+func erasureQuery(values url.Values) erasure.Query {
+	return erasure.Query{
+		Key:         values.Get("key"),
+		Caller:      values.Get("caller"),
+		EventSource: values.Get("event-source"),
+		Partition:   values.Get("partition"),
+	}
+}
+
+func (s *source) previewErasure(w http.ResponseWriter, r *http.Request) error {
+	values := r.URL.Query()
+	p := erasePage{
+		Query:            erasureQuery(values),
+		HasPartition:     !s.Eraser.Partition.IsKey(),
+		NeedsEventSource: s.Settings().NeedsEventSource(),
+		Action:           s.Base + "/erase?" + values.Encode(),
+		ReadOnly:         s.guard.checkOperator(r),
+	}
+
+	status := http.StatusOK
+	if p.Query != (erasure.Query{}) {
+		status = s.planErasure(r.Context(), &p)
+	}
+
+	return s.render(w, r, status, "erase", frame{Title: "Erase stored data", Section: "erase", Source: s, Page: p})
+}
+
+// planErasure completes the page, and returns its status.
+func (s *source) planErasure(ctx context.Context, p *erasePage) int {
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+	defer cancel()
+
+	plan, err := s.Eraser.Plan(ctx, p.Query)
+	_, invalid := errors.AsType[*erasure.QueryError](err)
+	switch {
+	case invalid:
+		p.Problem = "There is no preview: " + err.Error() + "."
+		return http.StatusBadRequest
+	case err != nil && ctx.Err() != nil:
+		p.Problem = "The preview took too long. Use the erase command, which has no time limit."
+		return http.StatusGatewayTimeout
+	case err != nil:
+		p.Problem = "There is no preview: " + s.explain(err)
+		return http.StatusBadGateway
+	}
+
+	rows, pending := plan.Rows(), plan.PendingRows()
+	p.Plan = &plan
+	p.Rows = rows[:min(len(rows), shownErasures)]
+	p.Pending = pending[:min(len(pending), shownErasures)]
+	p.More = len(rows) - len(p.Rows)
+
+	return http.StatusOK
+}
+
+// erase makes the plan again, so that it checks and covers what was stored since the preview.
+func (s *source) erase(w http.ResponseWriter, r *http.Request) error {
+	if r.PostForm.Get("confirm") != "yes" {
+		return badRequest("The erasure was not confirmed. Go back and tick the box.")
+	}
+
+	const success = "The stored content was erased. A repeat of a committed message is still a duplicate."
+	return s.operate(w, r, success, func(ctx context.Context, by deadletter.Command) error {
+		plan, err := s.Eraser.Plan(ctx, erasureQuery(r.URL.Query()))
+		switch {
+		case err != nil:
+			return err
+		case plan.Unknown():
+			return errors.New("nothing is stored for " + plan.Target.String())
+		}
+
+		return s.Eraser.Erase(ctx, plan, by, r.PostForm.Get("abandon") == plan.PendingDigest())
+	})
+}

@@ -1,0 +1,180 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/deadletter/erasure"
+	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
+	"github.com/orderworker/orderworker/worker/app/internal/settings"
+	"github.com/orderworker/orderworker/worker/identity"
+)
+
+type eraseFlags struct {
+	query            erasure.Query
+	by               deadletter.Command
+	execute, abandon bool
+	output           string
+}
+
+func newErase(sys system) *cobra.Command {
+	f := eraseFlags{query: erasure.Query{Kind: identity.String}}
+
+	c := &cobra.Command{
+		Use:   "erase [KEY]",
+		Short: "Erase the message content that is stored for a key or a partition",
+		Long: `Erase the message content that is stored for a key or a partition: outcomes, step results, kept
+bodies, replies, and archived dead letters and outboxes. A repeat of a committed message is still a
+duplicate. The handler's own [[documents]] stay, and the output lists what else does.
+
+Without --execute this is a preview. An erasure cannot be undone, and is journalled; see deadletter
+log. It changes nothing while a claim or an outbox is pending. Repeat it after an interruption.
+
+KEY is the MessageId, the value that WORKER_KEY selects, or a [[document ID]]. Without a KEY,
+--partition-value selects the whole partition.
+
+Exit codes: 0 success, 1 something is pending or the store failed, 2 invalid settings or arguments,
+4 nothing is stored.`,
+		Example: sys.expandName(`  {program} erase 1042
+  {program} erase 7f3c --caller web --execute --reason "ticket 4711"
+  {program} erase --partition-value 913 --execute --reason "ticket 4712"`),
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				f.query.Key = args[0]
+			}
+
+			// An unset shell variable must not widen a key to its partition.
+			if f.query.Key == "" && (len(args) > 0 || f.query.Partition == "") {
+				return usageErrorf("KEY is missing or empty. Give a key, or only --partition-value for a partition")
+			}
+			if err := setActor(sys, &f.by, f.execute); err != nil {
+				return err
+			}
+
+			return withReview(c, sys, func(ctx context.Context, r *review) error {
+				ctx, release := interruptible(ctx)
+				defer release()
+				return f.erase(ctx, sys.Stdout, r)
+			})
+		},
+	}
+
+	flags := c.Flags()
+	sys.bind(flags, settings.Everything)
+	flags.Var(flagvalue.Enum(&f.query.Kind, identity.Kinds()...), "kind", "kind of the key")
+	flags.StringVar(&f.query.Caller, "caller", "", "the caller of the request whose key is KEY")
+	flags.StringVar(&f.query.EventSource, "event-source", "", "source of the event, for a cloudevent")
+	flags.StringVar(&f.query.Partition, "partition-value", "", "the value for WORKER_PARTITION")
+	flags.BoolVar(&f.execute, "execute", false, "erase instead of showing a preview")
+	flags.BoolVar(&f.abandon, "abandon-claims", false,
+		"give up the messages whose attempt has ended without a commit or a call in doubt")
+	bindAuditFlags(flags, &f.by)
+	outputFlag(c, &f.output, "table", "json")
+
+	return c
+}
+
+// eraser returns the eraser of the review's source.
+func (r *review) eraser() (*erasure.Eraser, error) {
+	tracer, err := r.config.tracer(r.store, r.Settings())
+
+	return &erasure.Eraser{
+		Reviewer:        r.Reviewer,
+		Store:           r.store.Erasable(),
+		Inbox:           r.store,
+		Admitter:        tracer.Admitter,
+		Partition:       r.config.Worker.Admission.Partition,
+		FormerConsumers: tracer.FormerConsumers,
+		Migrations:      r.config.migrationGaps(),
+		SettingsErr:     r.config.manifestErr,
+	}, err
+}
+
+func (f eraseFlags) erase(ctx context.Context, out io.Writer, r *review) error {
+	eraser, err := r.eraser()
+	if err != nil {
+		return err
+	}
+
+	plan, err := eraser.Plan(ctx, f.query)
+	if _, invalid := errors.AsType[*erasure.QueryError](err); invalid {
+		return usageErrorf("%w. See --help", err)
+	}
+	if err != nil {
+		return err
+	}
+
+	switch {
+	case plan.Unknown():
+		err = withCode(exitAbsent, fmt.Errorf("nothing is stored for %s", deadletter.Visible(plan.Target.String())))
+	case !plan.Blocked(true) && plan.Blocked(f.abandon):
+		err = fmt.Errorf("%w. To give up those messages, add --abandon-claims", erasure.ErrPending)
+	case plan.Blocked(f.abandon):
+		err = erasure.ErrPending
+	case f.execute:
+		err = eraser.Erase(ctx, plan, f.by, f.abandon)
+	}
+
+	erased := f.execute && err == nil && !plan.Empty()
+	if f.output == "json" {
+		return errors.Join(err, writeJSON(out, struct {
+			Erased bool `json:"erased"`
+			erasure.Plan
+		}{erased, plan}))
+	}
+
+	writeErasure(out, plan, erased)
+	switch target := deadletter.Visible(plan.Target.String()); {
+	case err != nil:
+	case erased:
+		fmt.Fprintf(out, "Erased %s for %s.\n", plan.Summary(), target)
+	case plan.Empty():
+		fmt.Fprintf(out, "Nothing is left to erase for %s.\n", target)
+	default:
+		fmt.Fprintf(out, "Nothing was done. Add --execute and --reason to erase %s for %s.\n", plan.Summary(), target)
+	}
+
+	return err
+}
+
+func writeErasure(out io.Writer, plan erasure.Plan, erased bool) {
+	section := func(heading string, rows []erasure.Row) {
+		if len(rows) == 0 {
+			return
+		}
+
+		var table [][]any
+		for _, row := range rows {
+			table = append(table, []any{"  " + cell(row.Key, 100), deadletter.Visible(row.Text)})
+		}
+		fmt.Fprintln(out, heading)
+		_ = writeTable(out, table) // like the other lines
+		fmt.Fprintln(out)
+	}
+
+	if erased {
+		section("Erased", plan.Rows())
+		section("Abandoned and erased", plan.AbandonedRows())
+	} else {
+		section("To be erased", plan.Rows())
+		section("Pending", plan.PendingRows())
+	}
+
+	if !plan.Unknown() {
+		fmt.Fprintln(out, "Not erased")
+		for _, text := range plan.Kept {
+			fmt.Fprintln(out, "  -", deadletter.Visible(text))
+		}
+		fmt.Fprintln(out)
+	}
+
+	for _, gap := range plan.Gaps {
+		fmt.Fprintln(out, "incomplete:", deadletter.Visible(gap))
+	}
+}

@@ -89,7 +89,7 @@ func (d *deployment) create(adjust func(*testenv.Options), present time.Time) {
 		return !cosmos
 	})
 	if usesServer {
-		time.Sleep(time.Until(present)) // to agree with the server's timestamps and certificate
+		elapse(time.Until(present)) // to agree with the server's timestamps and certificate
 		d.command(&harness.Harness{}, "migrate")
 	}
 
@@ -118,7 +118,7 @@ func (d *deployment) remove() {
 	if err := d.services.Close(); err != nil {
 		d.t.Errorf("apptest: close the emulators: %v", err)
 	}
-	time.Sleep(lingering)
+	elapse(lingering)
 }
 
 // start runs the program until it is idle.
@@ -199,7 +199,7 @@ func (d *deployment) command(h *harness.Harness, args ...string) string {
 func (d *deployment) harness() *harness.Harness {
 	return &harness.Harness{
 		Dial:      d.services.Dial,
-		Transport: d.services.Account.Transport(),
+		Transport: d.services.Account.Transport(), //nolint:bodyclose // not a response
 		Sender:    d.outgoing.record,
 		Listen: func() net.Listener {
 			l := newPipeListener()

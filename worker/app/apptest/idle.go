@@ -54,6 +54,9 @@ func (d *deployment) waitUntilIdle() {
 	}
 }
 
+// elapse moves the simulated clock.
+func elapse(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // simulated time
+
 // sleep returns true, and early, if the program does something.
 func (d *deployment) sleep(limit time.Duration) (woken bool) {
 	defer d.stalls.progress()
@@ -146,7 +149,7 @@ func (d *deployment) advance(until time.Time) {
 			continue
 		}
 
-		time.Sleep(min(stride, time.Until(until)))
+		elapse(min(stride, time.Until(until)))
 		d.stalls.progress()
 	}
 
@@ -184,7 +187,8 @@ func (d *deployment) hasUnsent() bool {
 		if len(s.values.Worker.Outbox.Destinations) == 0 {
 			continue
 		}
-		for range s.opened.Store.ScanOutboxes(d.t.Context()) { // an outbox or an error
+
+		for range s.opened.Store.ScanOutboxes(d.t.Context()) { //nolint:errcheck // an error may hide an outbox
 			return true
 		}
 	}

@@ -100,8 +100,13 @@ func TestGodoc_SnippetComesFromExample(t *testing.T) {
 
 	doc, err := os.ReadFile(filepath.FromSlash("worker/doc.go"))
 	require.NoError(t, err)
-	example, err := os.ReadFile(filepath.FromSlash("worker/example_test.go"))
-	require.NoError(t, err)
+
+	var example []byte
+	for _, name := range []string{"worker/example_test.go", "worker/example_effects_test.go"} {
+		text, err := os.ReadFile(filepath.FromSlash(name))
+		require.NoError(t, err)
+		example = append(example, text...)
+	}
 
 	lines := regexp.MustCompile("(?m)^//\t(.*?)( // .*)?$").FindAllStringSubmatch(string(doc), -1)
 	require.Greater(t, len(lines), 8)

@@ -1,27 +1,59 @@
 // Package worker is an idempotent Azure Service Bus consumer. It commits a handler's effects and an
 // inbox record to a [Store] in one transaction, so a redelivered message is not applied twice.
 //
-// # Handlers
+// Most programs use a small part of this package. This tour names the preferred call for each task,
+// and the examples run.
 //
-// A [Handler] receives a [Message] and returns the [Effects] to commit:
+// # Write a handler
 //
-//	handle := worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
-//		return worker.Create(worker.Document{Type: "order", Content: m.Body}), nil
-//	})
+// [Typed] turns a function into a [Handler] that decodes the JSON body. The function returns the
+// [Effects] to commit, and writes nothing itself:
 //
-// [Typed] decodes a JSON body, and [Route] selects a handler by message type. Read documents with
-// [Load] or m.Read, write them with [Create] or [Apply], and add outgoing messages with
-// [Effects.Send]. If a document changes between the read and the commit, the handler runs again.
-// Protect external calls with m.ScopedIdempotencyKey or [Once].
+//	deposit := func(ctx context.Context, m worker.Message, d struct{ Amount int }) (worker.Effects, error) {
+//		a, err := worker.Load[account](ctx, m, "account")
+//		if err != nil {
+//			return worker.Effects{}, err
+//		}
 //
-// [Reject] dead-letters a message and [Ignore] completes it without effects. [RetryAfter] delays
-// it, and [Unavailable] makes it wait for a dependency. Other errors are retried with backoff and
+//		a.Value.Balance += d.Amount
+//		return worker.Apply(a.Save()), nil
+//	}
+//
+// [Route] selects a handler by message type, and [Use] adds middleware.
+//
+// # Read and write documents
+//
+//   - To create or update a document, [Load] it, change its Value and [Apply] its [Doc.Save]. If it
+//     changes before the commit, the handler runs again.
+//   - To store one new document for each message, return [Create].
+//   - To find documents in the message's partition, call [Query].
+//   - To apply only the newest of several events, call [Effects.SetVersion].
+//
+// With PostgreSQL, package pgstore gives the handler a transaction instead.
+//
+// # Send messages
+//
+// Pass a [JSONMessage] to [Effects.Send]. It is committed with the documents and sent afterwards.
+// For a timeout, set its ScheduledAt.
+//
+// # Call other systems
+//
+// A handler may run more than once. Send the other system m.ScopedIdempotencyKey, or, if it accepts
+// no key, make the call through [Once].
+//
+// # Decline or retry
+//
+// [Ignore] completes a message without effects, and [Reject] dead-letters it. [Unavailable] makes it
+// wait for a dependency, and [RetryAfter] for a time. Other errors are retried with backoff and
 // eventually dead-lettered.
 //
-// # Running a worker
+// # Run, serve and test
 //
-// Package app builds a complete program around a handler, and package handlertest tests one. To
-// embed the worker in your own process, open a store with package cosmosstore and call [New]:
+// Package app builds a complete program around a handler, package workerhttp serves handlers over
+// HTTP, and package apptest tests the program.
+//
+// To embed the worker in your own process instead, open a store with package cosmosstore and call
+// [New]:
 //
 //	broker := worker.NewBroker(func() (*azservicebus.Client, error) {
 //		return azservicebus.NewClient("shop.servicebus.windows.net", credential, nil)
@@ -32,8 +64,8 @@
 //	}
 //	return w.Run(ctx) // until ctx ends
 //
-// The guarantee, its conditions and its limits are stated in
-// https://github.com/orderworker/orderworker/blob/main/docs/guarantees.md.
+// The remaining names are for tools, such as [Pipeline] and [Result], and for store implementations,
+// such as [Store], [Commit] and [Record]. docs/guarantees.md states the guarantee and its limits.
 //
 // # Terms
 //
@@ -61,5 +93,5 @@
 //  6. Broker, store and handler calls time out even if they ignore their context. Such a call keeps
 //     its slot until it returns.
 //  7. [Worker.Run] returns when every goroutine that holds a message has ended or timed out, at
-//     most DrainTimeout plus about ten seconds after cancellation.
+//     most DrainTimeout plus about 16 seconds after cancellation.
 package worker

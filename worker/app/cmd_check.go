@@ -184,15 +184,18 @@ func (r *checkReport) checkSettings() {
 		}
 	}
 
-	warn(w.DrainTimeout > 50*time.Second, "drain",
-		"Lower WORKER_DRAIN_TIMEOUT, or make the grace period ten seconds longer than it.",
+	warn(w.DrainTimeout > 35*time.Second, "drain",
+		"Lower WORKER_DRAIN_TIMEOUT, or make the grace period 25 seconds longer than it.",
 		"a drain timeout of %s does not fit the templates' grace period of 60s",
 		w.DrainTimeout)
 	warn(w.MaxDeliveryCount < 3, "deliveries",
 		"Configure the queue with 10, and set WORKER_MAX_DELIVERY_COUNT to the same.",
 		"with a maximum delivery count of %d, two killed workers dead-letter a healthy message",
 		w.MaxDeliveryCount)
-	warn(partition.FromBody() && !r.config.Place.Unpartitioned, "partition",
+
+	// An operator cannot change a partition that the program has declared.
+	chosen := r.config.program.Partition.IsKey()
+	warn(partition.FromBody() && chosen && !r.config.Place.Unpartitioned, "partition",
 		"Have the sender set an application property, and use property:NAME. Duplicate detection on the "+
 			"queue catches key reuse within its window.",
 		"the partition is read from the body (%s): a message that reuses a key with another value there "+

@@ -16,6 +16,8 @@ type Queued struct {
 	MessageID  string
 	Session    string
 	EnqueuedAt time.Time
+	// ScheduledAt is when the message becomes available, if that is still ahead.
+	ScheduledAt time.Time
 	// Deliveries counts the failed deliveries.
 	Deliveries uint32
 	// Deferred is true if a worker deferred the message until Retry.Due.
@@ -28,14 +30,24 @@ func queuedOf(l *DeadLetter) Queued {
 	retry, ours := worker.RetryOf(l.Sequence, l.Message.ApplicationProperties)
 
 	return Queued{
-		Sequence:   l.Sequence,
-		MessageID:  Clip(id, maxJournalText),
-		Session:    l.SessionID(),
-		EnqueuedAt: l.EnqueuedAt,
-		Deliveries: l.Deliveries(),
-		Deferred:   ours && l.deferred(),
-		Retry:      retry,
+		Sequence:    l.Sequence,
+		MessageID:   Clip(id, maxJournalText),
+		Session:     l.SessionID(),
+		EnqueuedAt:  l.EnqueuedAt,
+		ScheduledAt: l.scheduledAt(),
+		Deliveries:  l.Deliveries(),
+		Deferred:    ours && l.deferred(),
+		Retry:       retry,
 	}
+}
+
+// scheduledAt returns when a scheduled message becomes available, or zero if it already is.
+func (l *DeadLetter) scheduledAt() time.Time {
+	at, _ := l.Message.Annotations["x-opt-scheduled-enqueue-time"].(time.Time)
+	if !at.After(time.Now()) {
+		return time.Time{}
+	}
+	return at.UTC()
 }
 
 func (q Queued) retrying() bool { return q.Deferred || q.Deliveries > 0 }
@@ -52,13 +64,18 @@ func (q Queued) event(head, stop int64) Event {
 	e := Event{At: q.EnqueuedAt}
 
 	switch {
+	case !q.ScheduledAt.IsZero():
+		e.Stage = StageQueued
+		e.Due = q.ScheduledAt
+		e.Detail = fmt.Sprintf("Message %d is scheduled for %s. No worker receives it before then.", q.Sequence,
+			formatTime(q.ScheduledAt))
 	case stop != 0 && stop < q.Sequence:
 		e.Stage = StageBlocked
 		e.DeadLetter = stop
 		e.Detail = fmt.Sprintf("Session %q is stopped until dead letter %d is resolved.", q.Session, stop)
 	case q.Deferred:
 		e.Stage = StageRetrying
-		e.Detail = fmt.Sprintf("Message %d is due for a retry at %s. %s", q.Sequence, formatTime(q.Retry.Due),
+		e.Detail = fmt.Sprintf("Message %d is due for a retry %s. %s", q.Sequence, RetryTime(q.Retry, formatTime),
 			q.Cause())
 	case q.Session != "" && head < q.Sequence:
 		e.Stage = StageBlocked

@@ -3,6 +3,7 @@ package deadletter
 import (
 	"strings"
 
+	"github.com/orderworker/orderworker/internal/keytext"
 	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/identity"
@@ -43,7 +44,7 @@ func ReadableMessageID(id string) string {
 	if sent, ok := ParseDerivedID(id); ok {
 		return sent.readable()
 	}
-	if key, ok := parseKey(id); ok && key.Kind == identity.CloudEvent {
+	if key, ok := keytext.Parse(id); ok && key.Kind == identity.CloudEvent {
 		return ReadableKey(key)
 	}
 	return id
@@ -51,7 +52,7 @@ func ReadableMessageID(id string) string {
 
 // ReadableRecord is [Readable] for an inbox record, which has its key even if its ID is a digest.
 func ReadableRecord(r worker.Record) string {
-	if key, ok := parseKey(r.Key); ok {
+	if key, ok := keytext.Parse(r.Key); ok {
 		return ReadableKey(key)
 	}
 	return Readable(r.DocumentID)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
-	"github.com/orderworker/orderworker/worker/identity"
 )
 
 // DefaultScanLimit is how many messages a [Tracer] peeks in each queue by default.
@@ -35,20 +34,10 @@ type Tracer struct {
 	Settings Settings
 	// FormerConsumers are consumer names from before a migration, whose records still count.
 	FormerConsumers []string
-}
-
-// A Lookup identifies the messages to trace.
-type Lookup struct {
-	// Value is a key's value or a MessageId.
-	Value string
-	// Kind is the key's kind. If it is empty, every kind that fits Value is tried.
-	Kind identity.Kind
-	// EventSource is the source of a CloudEvent.
-	EventSource string
-	// Partition is the partition key value, if the key alone does not determine it.
-	Partition string
-	// ScanLimit is how many messages to peek in each queue. Zero skips the queues.
-	ScanLimit int
+	// AnyConsumer is true if a lookup may lead to the records of other consumers of the store.
+	AnyConsumer bool
+	// PartitionSource is the source that Settings.Scope.Partition names.
+	PartitionSource admission.PartitionSource
 }
 
 // A Stage is the kind of an [Event].
@@ -80,9 +69,13 @@ type Event struct {
 	DeadLetter int64 `json:"deadLetter,omitempty"`
 	// Entry is the journal entry of an operator's action.
 	Entry *Entry `json:"action,omitempty"`
+	// Due is when a scheduled message enters the queue.
+	Due time.Time `json:"due,omitzero"`
 
 	// partition is empty if it is not known.
 	partition string
+	// ordinary is true for a document that has the sought ID, but no inbox record.
+	ordinary bool
 }
 
 // Enqueued reports whether At is the message's enqueue time. Service Bus does not record when a
@@ -93,6 +86,11 @@ func (e Event) Enqueued() bool {
 
 // A Trace is everything that is known about a key.
 type Trace struct {
+	// Readable names the message that was found: see [Readable].
+	Readable string `json:"readable,omitempty"`
+	// Note is set if the value named something other than the message that was found, such as an
+	// outgoing message of it.
+	Note string `json:"note,omitempty"`
 	// Status lists the stages that apply now. Several messages can share a key.
 	Status []Stage `json:"status"`
 	// Events are ordered by time.
@@ -103,6 +101,8 @@ type Trace struct {
 	// document.
 	Record Location `json:"-"`
 	Stored []byte   `json:"-"`
+	// Partitions are the shared partitions in which the message was seen.
+	Partitions []string `json:"partitions,omitempty"`
 	// Truncated is true if a higher [Lookup.ScanLimit] would search more messages.
 	Truncated bool `json:"-"`
 }
@@ -110,60 +110,104 @@ type Trace struct {
 // A Location is where an inbox record may be stored.
 type Location struct{ Partition, DocumentID string }
 
+const phraseInPartition = " in the partition "
+
 // String omits the default partition.
 func (l Location) String() string {
 	if l.Partition == "" || l.Partition == l.DocumentID {
 		return l.DocumentID
 	}
-	return l.DocumentID + " in the partition " + l.Partition
+	return l.DocumentID + phraseInPartition + l.Partition
 }
 
-// search holds the state of one trace.
+// search holds the state of one reading of a lookup. Its Value is that of the reading.
 type search struct {
 	Tracer
 	Lookup
+	// namedPartition is Partition, also in a store that finds records without it.
+	namedPartition string
+
 	trace     Trace
+	doubts    []string
 	locations []Location
+	// documentIn lists the partitions that have a document whose ID is the value.
+	documentIn []string
+	// recorded is true once an inbox record has been found.
+	recorded bool
 }
 
-// Trace searches the queue, the dead-letter queue, the journal and the store. It follows the
-// direction in which messages move, so it does not miss one that moves during the search. A failure
-// is reported in [Trace.Gaps].
-func (t Tracer) Trace(ctx context.Context, l Lookup) Trace {
-	s := &search{Tracer: t, Lookup: l, trace: Trace{Events: []Event{}}}
-
-	// A value that is no key can still be a MessageId, or a key from before a migration.
-	value, notKey := t.Admitter.KeyValue(l.Value)
-	if notKey != nil {
-		value = l.Value
+// search searches the queue, the dead-letter queue, the journal and the store. It follows the
+// direction in which messages move, so it does not miss one that moves during the search.
+func (t Tracer) search(ctx context.Context, l Lookup, r reading) Trace {
+	s := &search{Tracer: t, Lookup: l, namedPartition: cmp.Or(r.partition, l.Partition), trace: emptyTrace()}
+	s.trace.Note = r.note
+	s.Value = r.value
+	s.Partition = s.namedPartition
+	if t.Settings.Unpartitioned {
+		s.Partition = ""
 	}
 
-	for _, kind := range identity.Kinds() {
-		key := identity.Key{Kind: kind, Value: value, Source: l.EventSource}
-		if kind == identity.UUID || kind == identity.Binary {
-			key.Value = strings.ToLower(key.Value)
-		}
-		if l.Kind != "" && l.Kind != kind || key.Validate() != nil {
-			continue
-		}
-
-		for _, consumer := range append([]string{t.Settings.Scope.Consumer}, t.FormerConsumers...) {
-			key.Consumer = consumer
-			s.locate(l.Partition, key.DocumentID())
-		}
+	for _, id := range r.documentIDs {
+		s.locate(s.Partition, id)
 	}
+	s.locateSources(ctx)
 
 	s.searchQueues(ctx)
 	s.searchJournal(ctx)
+	s.locatePartitions(ctx)
 	s.searchStore(ctx)
-	if notKey != nil && len(s.trace.Events) == 0 {
-		s.gap("This is not a whole key: %v.", notKey)
+
+	if searched := len(s.locations); !s.trace.conclusive() && s.locateByContent(ctx) {
+		s.locations = s.locations[searched:]
+		s.trace.Events = []Event{}
+		s.trace.Record = Location{}
+		s.searchJournal(ctx)
+		s.searchStore(ctx)
 	}
 
-	slices.SortStableFunc(s.trace.Events, func(a, b Event) int { return a.At.Compare(b.At) })
-	s.trace.Status = statusOf(s.trace.Events)
+	return s.result()
+}
 
-	return s.trace
+func (s *search) result() Trace {
+	t := s.trace
+	slices.SortStableFunc(t.Events, func(a, b Event) int { return a.At.Compare(b.At) })
+	t.Status = statusOf(t.Events)
+
+	if !t.conclusive() {
+		t.Gaps = append(t.Gaps, s.doubts...)
+		t.Note = ""
+	}
+	t.Gaps = distinct(t.Gaps)
+
+	if len(t.Events) == 0 && len(s.documentIn) > 0 {
+		t.Note = "No message of this source has this ID, but a document does."
+		t.Partitions = s.documentIn
+	}
+
+	if t.Readable == "" && len(t.Events) > 0 {
+		t.Readable = ReadableMessageID(s.Value)
+		if s.Value == "" {
+			t.Readable = Readable(s.locations[0].DocumentID)
+		}
+	}
+
+	return t
+}
+
+// documentIDs returns the IDs that are sought.
+func (s *search) documentIDs() []string {
+	var ids []string
+	for _, at := range s.locations {
+		ids = append(ids, at.DocumentID)
+	}
+	return distinct(ids)
+}
+
+// seenIn notes the partition of a message, unless the key determines it.
+func (s *search) seenIn(partition string) {
+	if partition != "" && s.Settings.Partitioned() {
+		s.trace.Partitions = distinct(append(s.trace.Partitions, partition))
+	}
 }
 
 func statusOf(events []Event) []Stage {
@@ -208,19 +252,21 @@ func (s *search) gap(format string, args ...any) {
 // match reports whether a message is one of those sought, and remembers where it would be stored.
 func (s *search) match(l *DeadLetter) (partition string, ok bool) {
 	id, _ := l.MessageID()
+	sameID := s.Value != "" && s.Caller == "" && id == s.Value
 	key, partition, refusal := s.Admitter.Key(l.Received())
 	if refusal != nil {
-		return "", id == s.Value
+		return "", sameID
 	}
 
 	documentID := key.DocumentID()
 	sameKey := slices.ContainsFunc(s.locations, func(at Location) bool { return at.DocumentID == documentID })
-	sameValue := s.Kind == "" && s.EventSource == "" && key.Value == s.Value
+	sameValue := !s.qualified() && key.Value == s.Value
 	otherPartition := s.Partition != "" && s.Partition != cmp.Or(partition, documentID)
-	if otherPartition || !sameKey && !sameValue && id != s.Value {
+	if otherPartition || !sameKey && !sameValue && !sameID {
 		return "", false
 	}
 
+	s.seenIn(partition)
 	if s.Settings.Unpartitioned {
 		partition = ""
 	}
@@ -243,7 +289,9 @@ func (s *search) searchQueues(ctx context.Context) {
 	partitions := map[int64]string{}
 	heads := map[string]int64{} // the first queued message of each session
 	err := scan(ctx, s.Broker.PeekQueue, s.ScanLimit, func(l *DeadLetter) bool {
-		heads[l.SessionID()] = cmp.Or(heads[l.SessionID()], l.Sequence)
+		if l.scheduledAt().IsZero() { // it holds nothing up before it is due
+			heads[l.SessionID()] = cmp.Or(heads[l.SessionID()], l.Sequence)
+		}
 		if s.Settings.Forwarded && l.deadLettered() {
 			return true
 		}
@@ -303,15 +351,18 @@ func (s *search) searchJournal(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
 
-	var documentIDs []string
-	for _, at := range s.locations {
-		documentIDs = append(documentIDs, at.DocumentID)
+	documentIDs := s.documentIDs()
+	anyOf := map[string][]string{"documentId": documentIDs, "replacedBy": documentIDs}
+	if s.Value != "" && s.Caller == "" {
+		anyOf["messageId"] = []string{s.Value}
+	} else if len(documentIDs) == 0 {
+		return
 	}
 
 	actions, truncated, err := Actions(ctx, s.Journal, Query{
 		From:  time.Now().AddDate(0, 0, -s.Settings.HistoryDays()),
 		Queue: s.Settings.Queue,
-		AnyOf: map[string][]string{"messageId": {s.Value}, "documentId": documentIDs, "replacedBy": documentIDs},
+		AnyOf: anyOf,
 		Most:  maxMatches,
 	})
 	if err != nil {
@@ -330,7 +381,7 @@ func (s *search) searchJournal(ctx context.Context) {
 			continue
 		}
 
-		if e.DocumentID != "" && (original || inOriginal && e.MessageID == s.Value) {
+		if e.DocumentID != "" && (original || inOriginal && s.Value != "" && e.MessageID == s.Value) {
 			s.locate(cmp.Or(s.Partition, e.Partition), e.DocumentID)
 		}
 		if correction {
@@ -367,22 +418,16 @@ func (s *search) searchStore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
 
-	if source := s.Settings.Scope.Partition; s.Settings.NeedsPartition() && s.Partition == "" {
-		s.gap("Documents are partitioned by %s. Without the partition value, a committed message may be missed.",
-			source)
-	}
-	if s.Settings.NeedsEventSource() && s.EventSource == "" {
-		s.gap("Keys are CloudEvent IDs. Without the event source, a committed message may be missed.")
-	}
-
 	for _, at := range s.locations {
+		first := !s.recorded
 		record, err := s.Store.Find(ctx, at.Partition, at.DocumentID)
 		if err == nil {
 			s.addRecord(at.Partition, record)
 		}
-		if err == nil && s.trace.Record == (Location{}) {
+		if err == nil && (s.trace.Record == (Location{}) || first && !isOrdinary(record)) {
 			s.trace.Record = at
 			s.trace.Stored = record.Content
+			s.trace.Readable = ReadableRecord(record)
 		}
 
 		// An outbox can outlive its inbox record.
@@ -405,8 +450,21 @@ func (s *search) addRecord(partition string, r worker.Record) {
 		})
 	}
 
-	e := Event{At: r.CommittedAt, Stage: StageCommitted, partition: partition}
+	s.recorded = s.recorded || !isOrdinary(r)
+	s.seenIn(cmp.Or(r.Partition, partition))
+	s.add(recordEvent(partition, r))
+}
+
+// isOrdinary reports whether r is only a document that has the ID of a key.
+func isOrdinary(r worker.Record) bool {
+	return r.Key == "" && r.Attempt == "" && r.Fingerprint == nil && r.Unknown == ""
+}
+
+func recordEvent(partition string, r worker.Record) Event {
+	e := Event{At: r.CommittedAt, Stage: StageCommitted, partition: partition, ordinary: isOrdinary(r)}
 	switch {
+	case e.ordinary:
+		e.Detail = fmt.Sprintf("A document without an inbox record is stored as %s.", Location{partition, r.DocumentID})
 	case r.Unknown != "":
 		e.Stage = StageUnknownRecord
 		e.Detail = "A record is stored in a format that this version cannot read: " + r.Unknown + "."
@@ -431,7 +489,7 @@ func (s *search) addRecord(partition string, r worker.Record) {
 		e.Detail += " Missing documents: " + strings.Join(r.MissingParts, ", ") + "."
 	}
 
-	s.add(e)
+	return e
 }
 
 func (s *search) addOutbox(ctx context.Context, at Location, committedAt time.Time) error {
@@ -458,7 +516,7 @@ func (s *search) addOutbox(ctx context.Context, at Location, committedAt time.Ti
 
 // NeedsPartition reports whether a lookup needs a partition value in addition to the key.
 func (s Settings) NeedsPartition() bool {
-	return s.Scope.Partition != "" && s.Scope.Partition != "key" && !s.Unpartitioned
+	return s.Partitioned() && !s.Unpartitioned
 }
 
 // NeedsEventSource reports whether a lookup needs a CloudEvent source.

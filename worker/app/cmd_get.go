@@ -32,40 +32,55 @@ type getFlags struct {
 	key       keyFlags
 	output    string
 	scanLimit int
+	page      worker.RecordQuery
 }
 
 func newGet(sys system) *cobra.Command {
 	f := getFlags{scanLimit: deadletter.DefaultScanLimit}
+	f.page.Limit = deadletter.DefaultListLimit
 
 	c := &cobra.Command{
-		Use:   "get KEY",
+		Use:   "get [KEY]",
 		Short: "Show what happened to a key, and its [[stored documents]]",
-		Args:  cobra.ExactArgs(1),
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 && f.key.partition != "" {
+				return nil
+			}
+			return cobra.ExactArgs(1)(c, args)
+		},
 		Long: `Show what happened to a key, and its [[stored documents]]. Read-only.
 
 The timeline shows whether the message is committed, queued, waiting for a retry, claimed, blocked
 in a session, pending in the outbox, dead-lettered or discarded. It names any place that could not
 be searched completely. The queues are searched only if Service Bus is configured.
 
-KEY is the MessageId, or the value that WORKER_KEY selects. [[If WORKER_PARTITION is not the key, also
-pass --partition-value.]]
+KEY is a MessageId, the value that WORKER_KEY selects, a request's key, or any ID from the log or
+from another command. For the ID of an outgoing message that was not found itself, get shows its
+sender, unless --kind is set. [[Without --partition-value, all partitions are searched, which needs
+permission to query.]]
+
+A partition value, as KEY or as --partition-value without KEY, lists the messages and requests that
+are recorded in that partition.
 
 Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or configuration,
 4 nothing is stored (the timeline is still printed).`,
-		Example: sys.expandName(
-			"  {program} get 1042\n  {program} get 1042 -o json\n  {program} get M42 --partition-value 913"),
+		Example: sys.expandName("  {program} get 1042\n  {program} get 1042 -o json\n  {program} get k1 --caller web\n" +
+			"  {program} get M42 --partition-value 913\n  {program} get --partition-value 913 --newest-first"),
 		RunE: func(c *cobra.Command, args []string) error {
 			cfg, err := resolve(sys, c.Flags(), settings.Lookup)
 			if err != nil {
 				return err
 			}
 
-			cfg, err = cfg.withManifest(c.Context(), true)
+			cfg, err = cfg.withLookupManifest(c.Context())
 			if err != nil {
 				return err
 			}
 
-			return cfg.get(c.Context(), sys, f, args[0])
+			if len(args) == 0 {
+				return cfg.getPartition(c.Context(), sys, f)
+			}
+			return cfg.get(c.Context(), sys, f, args[0], c.Flags().Changed("kind"))
 		},
 	}
 
@@ -74,32 +89,59 @@ Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or
 	outputFlag(c, &f.output, "table", "json")
 	c.Flags().Var(flagvalue.Int(&f.scanLimit, 0, flagvalue.MaxInt), "scan-limit",
 		"messages to peek in each queue; 0 skips the queues")
+	c.Flags().Var(flagvalue.Int(&f.page.Limit, 1, worker.MaxRecordPage), "limit", "records on a page of a partition")
+	c.Flags().StringVar(&f.page.After, "after", "", "position at which the previous page of a partition ended")
+	c.Flags().BoolVar(&f.page.NewestFirst, "newest-first", false, "list a partition's newest records first")
 
 	return c
 }
 
-func (c config) get(ctx context.Context, sys system, f getFlags, value string) error {
+// namesEntity reports whether the queue or subscription was chosen, and is not just the default.
+func (c config) namesEntity() bool {
+	queue, _ := c.Given("SERVICEBUS_QUEUE")
+	return queue != "" || c.Broker.Topic != ""
+}
+
+// withLookupManifest is [config.withManifest] for a command that needs no entity. The manifests of
+// other entities do not apply to a named one that has none yet. If it has one, a consumer name can
+// still select another.
+func (c config) withLookupManifest(ctx context.Context) (config, error) {
+	if c.namesEntity() || c.Source != "" {
+		if own, err := c.withManifest(ctx, false); err == nil {
+			return own, nil
+		}
+	}
+	return c.withManifest(ctx, true)
+}
+
+func (c config) get(ctx context.Context, sys system, f getFlags, value string, kindGiven bool) error {
+	l := deadletter.Lookup{Value: value, EventSource: f.key.Source, Caller: f.key.caller, ScanLimit: f.scanLimit}
+	if kindGiven {
+		l.Kind = f.key.Kind
+	} else if f.key.Source != "" {
+		f.key.Kind = identity.CloudEvent
+	}
+
 	id, err := f.key.documentID(c.Worker.Admission.Consumer, value)
 	if err != nil {
 		return err
 	}
 
-	l := deadletter.Lookup{Value: value, Kind: f.key.Kind, EventSource: f.key.Source, ScanLimit: f.scanLimit}
-	if f.key.partition != "" && !c.Place.Unpartitioned {
-		l.Partition, err = c.Worker.Admission.Partition.ParseValue(f.key.partition)
-		if err != nil {
-			return usageErrorf("--partition-value: %w", err)
-		}
-	}
-
 	readCtx, cancel := context.WithTimeout(ctx, getTimeout)
 	defer cancel()
 
-	store, err := c.openStore(readCtx, noopTelemetry())
+	store, tracer, err := c.openTracer(readCtx, sys)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
+
+	if f.key.partition != "" {
+		l.Partition, err = tracer.ParsePartition(readCtx, f.key.partition)
+		if err != nil {
+			return usageErrorf("--partition-value: %w", err)
+		}
+	}
 
 	inspection, err := store.Inspect(readCtx, l.Partition, id)
 	absent := errors.Is(err, worker.ErrNotFound)
@@ -107,13 +149,13 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string) e
 		return err
 	}
 
-	trace, err := c.trace(ctx, sys, store, l)
+	trace, err := c.trace(ctx, tracer, l)
 	if err != nil {
 		return err
 	}
 
-	// The trace can find a record elsewhere, for example under a former consumer name.
-	if at := trace.Record; absent && at.DocumentID != "" {
+	// The trace can find a record elsewhere, for example in a partition that was not given.
+	if at := trace.Record; at.DocumentID != "" && (absent || at.DocumentID != id || at.Partition != cmp.Or(l.Partition, id)) {
 		id = at.DocumentID
 		absent = false
 		if inspection, err = store.Inspect(ctx, at.Partition, id); err != nil {
@@ -127,34 +169,62 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string) e
 
 	found := newGetOutput(id, inspection)
 	found.Trace = trace
-
-	switch {
-	case absent && len(trace.Events) == 0:
-		writeGaps(sys.Stderr, trace)
-	case f.output == "json":
-		err = writeJSON(sys.Stdout, found)
-	case absent:
-		c.writeTimeline(sys.Stdout, trace)
-	default:
-		c.writeTimeline(sys.Stdout, trace)
-		err = found.table(sys.Stdout, c.program.driver().Terms())
+	if l.Partition == "" && l.Kind == "" && l.Caller == "" && l.EventSource == "" {
+		found.addListing(ctx, tracer, f.page, value)
 	}
 
-	if err != nil || !absent {
+	if err := c.writeFound(sys, f, found, absent); err != nil || !absent || found.Listing != nil {
 		return err
 	}
-
 	return withCode(exitAbsent, c.notStored(id, l, trace))
 }
 
-func (c config) trace(
-	ctx context.Context, sys system, store driver.Store, l deadletter.Lookup,
-) (deadletter.Trace, error) {
-	tracer, err := c.tracer(store, c.reviewSettings(sys, false))
-	if err != nil {
-		return deadletter.Trace{}, err
+func (c config) writeFound(sys system, f getFlags, found getOutput, absent bool) error {
+	traced := !absent || len(found.Events) > 0
+	switch {
+	case !traced && found.Listing == nil:
+		writeGaps(sys.Stderr, found.Trace)
+		return nil
+	case f.output == "json":
+		return writeJSON(sys.Stdout, found)
 	}
 
+	if traced {
+		c.writeTimeline(sys.Stdout, found.Trace)
+	}
+	if !absent {
+		if err := found.table(sys.Stdout, c.program.driver().Terms()); err != nil {
+			return err
+		}
+	}
+	if found.Listing == nil {
+		return nil
+	}
+
+	if !absent {
+		fmt.Fprintln(sys.Stdout)
+	}
+	return c.writeListing(sys.Stdout, *found.Listing, f.page)
+}
+
+// openTracer returns a tracer without a broker. The caller must close the store.
+func (c config) openTracer(ctx context.Context, sys system) (driver.Store, deadletter.Tracer, error) {
+	store, err := c.openStore(ctx, noopTelemetry())
+	if err != nil {
+		return nil, deadletter.Tracer{}, err
+	}
+
+	tracer, err := c.tracer(store, c.reviewSettings(sys, false))
+	if err != nil {
+		store.Close()
+		return nil, deadletter.Tracer{}, err
+	}
+
+	tracer.AnyConsumer = true // whoever runs the command can read the whole store
+	return store, tracer, nil
+}
+
+func (c config) trace(ctx context.Context, tracer deadletter.Tracer, l deadletter.Lookup) (deadletter.Trace, error) {
 	if c.Broker.ConnectionString != "" || c.Broker.Namespace != "" {
 		broker, err := c.reviewBroker(false)
 		if err != nil {
@@ -162,7 +232,7 @@ func (c config) trace(
 		}
 		defer broker.Close()
 		tracer.Broker = broker
-	} else if queue, _ := c.Given("SERVICEBUS_QUEUE"); queue == "" && c.Broker.Topic == "" {
+	} else if !c.namesEntity() {
 		tracer.Settings.Queue = "" // the default name is only a guess, so search the whole journal
 	}
 
@@ -190,11 +260,16 @@ func (c config) notStored(id string, l deadletter.Lookup, trace deadletter.Trace
 		return fmt.Errorf("no committed record was found; the status is %s", joinStrings(trace.Status, ", "))
 	}
 
+	if len(trace.Partitions) > 0 {
+		return fmt.Errorf("no message has this ID, but a document in %d partition(s) does. To list the first:  %s",
+			len(trace.Partitions), c.suggest("get --partition-value=%s", deadletter.ShellWord(trace.Partitions[0])))
+	}
+
 	where := c.Place.Name
-	if l.Partition != "" {
+	if source := c.Worker.Admission.Partition; l.Partition == "" && !source.IsKey() {
+		where += ". WORKER_PARTITION is " + source.String() + ", and no partition with this value was found"
+	} else if l.Partition != "" && !c.Place.Unpartitioned {
 		where += ", partition " + deadletter.Visible(l.Partition)
-	} else if source := c.Worker.Admission.Partition.String(); source != "key" && !c.Place.Unpartitioned {
-		where += ". WORKER_PARTITION is " + source + ": pass its value with --partition-value"
 	}
 
 	return fmt.Errorf("nothing is stored for this key: there is no %s %s in %s. WORKER_KEY is %s; "+
@@ -206,7 +281,12 @@ func (c config) notStored(id string, l deadletter.Lookup, trace deadletter.Trace
 func (c config) writeTimeline(out io.Writer, trace deadletter.Trace) {
 	const row = "%-20s  %-18s  %s\n"
 
-	writeFields(out, [][2]string{{"status", joinStrings(trace.Status, ", ")}})
+	writeFields(out, [][2]string{
+		{"message", trace.Readable},
+		{"note", trace.Note},
+		{"status", joinStrings(trace.Status, ", ")},
+		{"partition", strings.Join(trace.Partitions, ", ")},
+	})
 	fmt.Fprintln(out)
 
 	for _, e := range trace.Events {
@@ -254,6 +334,8 @@ type getOutput struct {
 	Documents      []driver.Document        `json:"documents,omitzero"`
 	Body           string                   `json:"body,omitempty"`
 	BodyBase64     []byte                   `json:"bodyBase64,omitempty"`
+	// Listing is set if the value names a partition.
+	Listing *deadletter.Listing `json:"listing,omitempty"`
 	*driver.Cost
 	deadletter.Trace
 }
@@ -381,13 +463,14 @@ func claimText(c *worker.ClaimRecord) string {
 // keyFlags qualify the key that is given as an argument.
 type keyFlags struct {
 	identity.Key
-	partition string
+	caller, partition string
 }
 
 func (k *keyFlags) bind(flags *pflag.FlagSet) {
 	k.Kind = identity.String
 	flags.Var(flagvalue.Enum(&k.Kind, identity.Kinds()...), "kind", "kind of the key")
 	flags.StringVar(&k.Source, "event-source", "", "source of the event, for a cloudevent")
+	flags.StringVar(&k.caller, "caller", "", "caller of a request, whose idempotency key is KEY")
 	flags.StringVar(&k.partition, "partition-value", "",
 		"the message's value for WORKER_PARTITION, if that is not the key")
 }
@@ -396,6 +479,13 @@ func (k *keyFlags) bind(flags *pflag.FlagSet) {
 func (k keyFlags) documentID(consumer, value string) (string, error) {
 	if k.Kind == identity.UUID || k.Kind == identity.Binary {
 		value = strings.ToLower(value)
+	}
+
+	if k.caller != "" {
+		if k.Kind != identity.String || k.Source != "" {
+			return "", usageErrorf("--caller names a request, so it cannot be combined with --kind or --event-source")
+		}
+		k.Key = deadletter.RequestKey(k.caller, value)
 	}
 
 	k.Consumer = consumer

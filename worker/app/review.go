@@ -129,6 +129,8 @@ func (c config) tracer(store driver.Store, s deadletter.Settings) (deadletter.Tr
 		Store:    store,
 		Admitter: admitter,
 		Settings: s,
+
+		PartitionSource: c.Worker.Admission.Partition,
 	}
 
 	for _, overlap := range c.history.Overlaps() {

@@ -23,13 +23,12 @@ func (r *review) pageSource() (page.Source, error) {
 	}
 
 	source := page.Source{
-		Name:      r.config.program.Name,
-		Reviewer:  r.Reviewer,
-		Tracer:    tracer,
-		Eraser:    eraser,
-		Partition: r.config.Worker.Admission.Partition.ParseValue,
-		Explain:   r.explain,
-		Pace:      deadletter.Pace{Concurrency: r.config.Worker.Concurrency},
+		Name:     r.config.program.Name,
+		Reviewer: r.Reviewer,
+		Tracer:   tracer,
+		Eraser:   eraser,
+		Explain:  r.explain,
+		Pace:     deadletter.Pace{Concurrency: r.config.Worker.Concurrency},
 		Retry: func(ctx context.Context, sequence int64) error {
 			_, err := queueRetries{config: r.config}.retryNow(ctx, []int64{sequence})
 			return err

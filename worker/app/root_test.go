@@ -58,7 +58,7 @@ func TestRun_ExplainsUsageErrors(t *testing.T) {
 		{"no such command", []string{"nope"}, `unknown command "nope" for "orderworker"`},
 		{"unknown subcommand", []string{"deadletter", "nope"}, `unknown command "nope" for "orderworker deadletter"`},
 		{"unexpected argument", []string{"run", "extra"}, `Usage: orderworker run [flags]`},
-		{"missing argument", []string{"get"}, `Usage: orderworker get KEY [flags]`},
+		{"missing argument", []string{"get"}, `Usage: orderworker get [KEY] [flags]`},
 		{"too many arguments", []string{"get", "a", "b"}, `accepts 1 arg(s), received 2`},
 		{
 			"no such flag", []string{"run", "--nonsense"},

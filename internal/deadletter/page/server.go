@@ -59,9 +59,6 @@ type Source struct {
 	Claims *deadletter.Claims
 	// Retry, if set, makes a deferred message due now.
 	Retry func(ctx context.Context, sequence int64) error
-	// Partition converts user input to a partition key value. It is required if
-	// [deadletter.Settings.NeedsPartition] is true.
-	Partition func(value string) (string, error)
 	// Explain, if set, adds advice to an error.
 	Explain func(error) error
 	// Pace holds the defaults for applying a plan.

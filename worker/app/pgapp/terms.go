@@ -24,7 +24,7 @@ func (postgres) Terms() terms.Terms {
 
 		"read, create and query items": "use the store's tables",
 
-		"If WORKER_PARTITION is not the key, also\npass --partition-value.": "The message's body is shown only if\n" +
-			"the worker had WORKER_KEEP_BODIES=true.",
+		"Without --partition-value, all partitions are searched, which needs\npermission to query.": "The " +
+			"message's body is shown only if the worker had\nWORKER_KEEP_BODIES=true.",
 	}
 }

@@ -1,0 +1,97 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/worker"
+)
+
+// getPartition lists the partition that --partition-value names.
+func (c config) getPartition(ctx context.Context, sys system, f getFlags) error {
+	switch {
+	case c.Worker.Admission.Partition.IsKey():
+		return usageErrorf("WORKER_PARTITION is the key, so each message has a partition of its own. Pass the key")
+	case f.key.caller != "" || f.key.Source != "":
+		return usageErrorf("--caller and --event-source qualify a key. Pass the key, or leave them out")
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, getTimeout)
+	defer cancel()
+
+	store, tracer, err := c.openTracer(ctx, sys)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+
+	f.page.Partition = f.key.partition
+	listing, err := tracer.List(ctx, f.page)
+	switch {
+	case errors.Is(err, deadletter.ErrNoPartition):
+		return usageErrorf("--partition-value: %w", err)
+	case err != nil:
+		return err
+	case listing.Empty() && f.page.After == "":
+		return withCode(exitAbsent, fmt.Errorf("nothing is recorded in the partition %s of %s. WORKER_PARTITION is %s",
+			deadletter.Visible(listing.Value), c.Place.Name, c.Worker.Admission.Partition))
+	case f.output == "json":
+		return writeJSON(sys.Stdout, map[string]any{"listing": listing})
+	}
+
+	return c.writeListing(sys.Stdout, listing, f.page)
+}
+
+// addListing adds the partition that value names, if there is one.
+func (s *getOutput) addListing(ctx context.Context, tracer deadletter.Tracer, q worker.RecordQuery, value string) {
+	if !tracer.Settings.Partitioned() {
+		return
+	}
+
+	q.Partition = value
+	listing, err := tracer.List(ctx, q)
+	switch {
+	case err == nil && !listing.Empty():
+		s.Listing = &listing
+		if len(s.Events) == 0 {
+			s.Gaps = nil // they concern the value as a key
+		}
+	case err != nil && !errors.Is(err, deadletter.ErrNoPartition) && len(s.Events) == 0:
+		s.Gaps = append(s.Gaps, "The partition could not be listed: "+err.Error())
+	}
+}
+
+func (c config) writeListing(out io.Writer, l deadletter.Listing, q worker.RecordQuery) error {
+	writeFields(out, [][2]string{{"partition", l.Value}})
+	fmt.Fprintln(out)
+
+	rows := [][]any{{"TIME", "MESSAGE", "TYPE", "STATE", c.fill("[[DOCUMENT ID]]")}}
+	for _, r := range l.Rows {
+		rows = append(rows, []any{
+			cmp.Or(formatTime(r.At), "-"),
+			cell(r.Readable, 60),
+			cell(cmp.Or(r.Type, "-"), 40),
+			cell(strings.TrimSuffix(string(r.State)+", "+r.Remark, ", "), 40),
+			deadletter.Visible(r.DocumentID), // in full, for use as an argument
+		})
+	}
+	if err := writeTable(out, rows); err != nil || l.Next == "" {
+		return err
+	}
+
+	next := fmt.Sprintf("--partition-value=%s --after=%s", deadletter.ShellWord(l.Value), deadletter.ShellWord(l.Next))
+	if q.Limit != deadletter.DefaultListLimit {
+		next += fmt.Sprint(" --limit=", q.Limit)
+	}
+	if q.NewestFirst {
+		next += " --newest-first"
+	}
+
+	_, err := fmt.Fprintf(out, "\nNext page:  %s\n", c.suggest("get %s", next))
+	return err
+}

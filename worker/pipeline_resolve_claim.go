@@ -81,7 +81,7 @@ func (p *Pipeline) transactionOf(claim Record) (*transaction, *reason.Refusal) {
 			SessionID:       claim.SessionID,
 			Lineage:         claim.Lineage,
 			Partition:       claim.Partition,
-			Body:            claim.Content,
+			Body:            claim.Body,
 			Program:         claim.Program,
 			ProgramVersion:  claim.ProgramVersion,
 			Route:           claim.Route,

@@ -89,12 +89,15 @@ func (w *world) attempt(m *message) outcome {
 
 	result := failed
 	rejection, rejected := errors.AsType[*worker.RejectError](got.err)
+	failure, final := errors.AsType[*worker.FailedError](got.err)
 	switch {
 	case got.err == nil:
 		result = completed
 		w.responses.Store(m.number, got.response)
 	case rejected:
 		result = outcome(rejection.Reason)
+	case final:
+		result = outcome(failure.Reason)
 	case errors.Is(got.err, worker.ErrKeyReused):
 		result = contentConflict
 	default:

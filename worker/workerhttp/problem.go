@@ -1,12 +1,15 @@
 package workerhttp
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/orderworker/orderworker/internal/textfmt"
@@ -116,7 +119,7 @@ func problemOf(err error) *problem {
 		if refusal.Reason == reason.TooLarge {
 			return newProblem(http.StatusRequestEntityTooLarge, refusal.Reason, "Send a smaller request.")
 		}
-		return newProblem(http.StatusBadRequest, refusal.Reason, refusal.Detail)
+		return newProblem(http.StatusBadRequest, refusal.Reason, withoutSettings(refusal.Detail))
 	}
 
 	if failed, ok := errors.AsType[*worker.FailedError](err); ok {
@@ -126,6 +129,14 @@ func problemOf(err error) *problem {
 		return errUnavailable.retry(later.After)
 	}
 	return errUnavailable
+}
+
+// withoutSettings drops the sentences of a refusal that advise the service's operator.
+func withoutSettings(detail string) string {
+	sentences := slices.DeleteFunc(strings.SplitAfter(detail, ". "), func(s string) bool {
+		return strings.Contains(s, "WORKER_")
+	})
+	return cmp.Or(strings.TrimSpace(strings.Join(sentences, "")), "The request is not valid.")
 }
 
 func rejection(e *worker.RejectError) *problem {

@@ -46,6 +46,7 @@ func TestCommit_RefusesBadRequests(t *testing.T) {
 			"two keys":      {post, ada, []string{key("a"), key("b")}, 400, "MissingKey"},
 			"long key":      {post, ada, []string{key(strings.Repeat("k", 2000))}, 400, "KeyTooLong"},
 			"large body":    {post, strings.Repeat(" ", 101), []string{key("k")}, 413, "TooLarge"},
+			"XML":           {post, `<a/>`, []string{key("k")}, 400, "NotJSON"},
 			"truncated":     {post, `{"shop":"b"`, []string{key("k")}, 400, "NotJSON"},
 			"wrong type":    {post, `{"userId":7}`, []string{key("k")}, 400, "InvalidBody"},
 			"other shop":    {post, `{"shop":"b"}`, []string{key("k")}, 400, "InvalidBody"},
@@ -56,7 +57,8 @@ func TestCommit_RefusesBadRequests(t *testing.T) {
 			"gzip":          {post, gzipped(t, ada), []string{key("k"), "Content-Encoding: gzip"}, 415, "UnsupportedEncoding"},
 		} {
 			t.Log(name)
-			requireProblem(t, s.do(c.target, c.body, c.header...), c.status, c.code)
+			detail := requireProblem(t, s.do(c.target, c.body, c.header...), c.status, c.code)
+			require.NotContains(t, detail, "WORKER_")
 		}
 
 		hidden := s.do(post, gzipped(t, `{"shop":"b","userId":"eve"}`), key("k"), "Content-Type: application/gzip")

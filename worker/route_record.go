@@ -115,7 +115,7 @@ func (t *transaction) comparableRoute(stored map[string]string) map[string]strin
 }
 
 // qualifiedAt returns the type at a router's level if it has an assembly and the recorded one is a
-// .NET type too. A type with a version is recorded by level, since its field does not equal its name.
+// .NET type too. A type with a version is recorded by level, since its field is not its name.
 func (path route) qualifiedAt(source, recorded string) (string, bool) {
 	for level, choice := range path {
 		if source == sourceRouter+strconv.Itoa(level) {

@@ -91,7 +91,7 @@ func TestRoute_DotNetSpellingsMatchEachOther(t *testing.T) {
 
 	const version = ", Version=1.0.0.0, Culture=neutral, PublicKeyToken=null"
 	types := [][]string{
-		{"Shop.OrderPlaced", "Shop.OrderPlaced, Shop", "Shop.OrderPlaced,Shop.Contracts", "Shop.OrderPlaced, Shop" + version},
+		{"Shop.Placed", "Shop.Placed, Shop", "Shop.Placed,Shop.Contracts", "Shop.Placed, Shop" + version},
 		{"Shop.Order+Placed", "Shop.Order+Placed, Shop", "Shop.Order+Placed,Shop,Version=2.0.0.0"},
 		{"Shop.Order[]", "Shop.Order[], Shop", "Shop.Order[], Shop" + version},
 		{"Shop.Order[,]", "Shop.Order[,], Shop"},
@@ -120,7 +120,9 @@ func TestRoute_DotNetSpellingsMatchEachOther(t *testing.T) {
 			for _, registered := range spellings {
 				for _, arriving := range spellings {
 					require.Equal(t, "handled", route(registered, arriving), "%s: %s, %s", header, registered, arriving)
-					require.Equal(t, "handled", route(registered, "Shop.Other, Shop;"+arriving), "%s: %s", header, arriving)
+
+					list := "Shop.Other, Shop;" + arriving
+					require.Equal(t, "handled", route(registered, list), "%s: %s, %s", header, registered, list)
 				}
 				for _, other := range types[(i+1)%len(types)] {
 					require.Equal(t, "ignored", route(registered, other), "%s: %s, %s", header, registered, other)
@@ -162,7 +164,8 @@ func TestRoute_AssemblySelectsAmongRegistrations(t *testing.T) {
 	t.Parallel()
 
 	handlers := map[string]worker.Handler{}
-	for _, name := range []string{"Shop.Placed, Old", "Shop.Placed, New", "Shop.Paid, Old", "Shop.Paid", "Shop.IEvent"} {
+	names := []string{"Shop.Placed, Old", "Shop.Placed, New", "Shop.Paid, Old", "Shop.Paid", "Shop.IEvent"}
+	for _, name := range names {
 		handlers[name] = worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
 			return worker.Effects{}, errors.New("<" + name + ">")
 		})

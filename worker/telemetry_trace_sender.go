@@ -42,8 +42,8 @@ func propertySpan(properties map[string]any) trace.SpanContext {
 	return trace.SpanContext{}
 }
 
-// eventSpan reads the tracing attributes of a CloudEvent in either mode. It decodes the body itself,
-// because the span also covers admission, and a message that is refused has one too.
+// eventSpan reads the tracing attributes of a CloudEvent in either mode. It decodes the body
+// itself, because the span also covers admission, and a message that is refused has one too.
 func eventSpan(m *azservicebus.ReceivedMessage) trace.SpanContext {
 	event := Message{ApplicationProperties: m.ApplicationProperties}
 	parent, _ := event.EventAttribute("traceparent")

@@ -142,7 +142,8 @@ func (a *Admitter) KeyValue(text string) (string, error) {
 	if s.has(formCloudEvents) {
 		count++
 	}
-	invalid := fmt.Errorf(`the key source %s needs a JSON array of %d strings or integers, such as ["e-7",42]`, s, count)
+	invalid := fmt.Errorf(`the key source %s needs a JSON array of %d strings or integers, such as ["e-7",42]`,
+		s, count)
 
 	var typed []json.RawMessage
 	if json.Unmarshal([]byte(text), &typed) != nil || len(typed) != count {

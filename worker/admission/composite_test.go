@@ -21,6 +21,7 @@ func keyedBy(t testing.TB, text string) *admission.Admitter {
 
 func TestParseKeySource_SplitsOnlyBeforeASource(t *testing.T) {
 	body, property, composite := admission.FromBody, admission.FromProperty, admission.CompositeKey
+	event := admission.FromCloudEvents()
 
 	for text, want := range map[string]admission.KeySource{
 		"body:/a,b":                          body("/a,b"),
@@ -32,7 +33,7 @@ func TestParseKeySource_SplitsOnlyBeforeASource(t *testing.T) {
 		"body:/a,b, property:c,d":            composite(body("/a,b"), property("c,d")),
 		"body:/a,,body:/b":                   composite(body("/a,"), body("/b")),
 		"verbatim:body:/a,verbatim:body:/b":  composite(body("/a"), body("/b")),
-		"property:a,message-id,cloudevents":  composite(property("a"), admission.KeySource{}, admission.FromCloudEvents()),
+		"property:a,message-id,cloudevents":  composite(property("a"), admission.KeySource{}, event),
 		"message-id,body:/a,body:/b,body:/c": composite(admission.KeySource{}, body("/a"), body("/b"), body("/c")),
 	} {
 		for _, spelling := range []string{text, want.String()} {

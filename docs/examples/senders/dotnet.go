@@ -24,8 +24,8 @@ func storeTypedOrder(_ context.Context, _ worker.Message, order orderPlaced) (wo
 	return worker.Create(worker.Document{Type: "order", Content: content}), nil
 }
 
-// A dotNetTime reads a DateTime or DateTimeOffset from any .NET serialiser. A time without a zone is
-// taken as UTC.
+// A dotNetTime reads a DateTime or DateTimeOffset from any .NET serialiser. A time without a zone
+// is taken as UTC.
 type dotNetTime struct{ time.Time }
 
 var microsoftDate = regexp.MustCompile(`^"\\?/Date\((-?\d+)(?:[+-]\d{4})?\)\\?/"$`)

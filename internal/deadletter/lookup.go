@@ -262,7 +262,7 @@ func noteOnPart(name string) string {
 	if name == storable.PartInboxRecord || name == storable.PartOutbox {
 		return ""
 	}
-	return fmt.Sprintf("This is the timeline of the origin of %q, not of %[1]q itself.", name)
+	return fmt.Sprintf("This ID names %q. The timeline is that of the message or request that it came from.", name)
 }
 
 // Spellings returns text, and then what it may have been before it was printed and pasted: without

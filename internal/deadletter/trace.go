@@ -443,11 +443,11 @@ func (s *search) searchStore(ctx context.Context) {
 
 func (s *search) addRecord(partition string, r worker.Record) {
 	if !r.EnqueuedAt.IsZero() {
-		s.add(Event{
-			At:     r.EnqueuedAt,
-			Stage:  StageReceived,
-			Detail: fmt.Sprintf("Message %d arrived.", r.SequenceNumber),
-		})
+		e := Event{At: r.EnqueuedAt, Stage: StageReceived, Detail: "It arrived."}
+		if r.SequenceNumber != 0 { // a request has none
+			e.Detail = fmt.Sprintf("Message %d arrived.", r.SequenceNumber)
+		}
+		s.add(e)
 	}
 
 	s.recorded = s.recorded || !isOrdinary(r)

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/orderworker/orderworker/pgstore"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
 )
 
@@ -82,20 +83,25 @@ func (s *store) CheckFit(ctx context.Context) []driver.Finding {
 	defer cancel()
 
 	var version, synchronous string
-	var limit int
+	var limit, schemaVersion int
 	err := s.Pool().QueryRow(ctx, `SELECT current_setting('server_version'), current_setting('synchronous_commit'),
 		least(
 			current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
 				- coalesce(current_setting('reserved_connections', true)::int, 0),
 			(SELECT nullif(rolconnlimit, -1) FROM pg_catalog.pg_roles WHERE rolname = session_user),
-			(SELECT nullif(datconnlimit, -1) FROM pg_catalog.pg_database WHERE datname = current_database()))`).
-		Scan(&version, &synchronous, &limit)
+			(SELECT nullif(datconnlimit, -1) FROM pg_catalog.pg_database WHERE datname = current_database())),
+		(SELECT max(version) FROM `+string(s.config.schema())+`.migration)`).
+		Scan(&version, &synchronous, &limit, &schemaVersion)
 	if err != nil {
 		return postgres{}.Explain(s.values, "server", storeError(err))
 	}
 
 	c := s.config
 	found := append(c.checkRetention(), c.checkConnections(version, limit)...)
+	if pending, _ := pgstore.MigrationSQL(c.Schema, schemaVersion); pending != "" { // a newer schema has none
+		found.Add(driver.Warning, "schema", "Run the migrate command. Workers can keep running.",
+			"schema %s has version %d, and lacks indexes that operators' commands need", c.Schema, schemaVersion)
+	}
 	if synchronous == "off" {
 		found.Add(driver.Warning, "server", "Set synchronous_commit to on for the worker's role.",
 			"synchronous_commit is off, so a crash of the server can lose messages that were already completed")

@@ -49,4 +49,10 @@ func TestLookup_FindsRequestsAndPartitions(t *testing.T) {
 		require.NotContains(t, listed, "number.6")
 		require.Contains(t, get("/lookup?key="+url.QueryEscape(value)), "POST /refunds")
 	}
+
+	require.NotContains(t, f.ok("check"), "lacks indexes")
+	f.exec("DELETE FROM orderworker.migration WHERE version > 1")
+	require.Contains(t, f.ok("check"), "lacks indexes")
+	require.Contains(t, f.run(4, "get", "ada l"), "migrate")
+	f.ok("get", "k1")
 }

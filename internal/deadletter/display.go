@@ -169,6 +169,9 @@ func (l *DeadLetter) Facts(queue string) []Fact {
 	text("Content encoding", p.ContentEncoding)
 	text("Session", p.GroupID)
 	text("Reply to", p.ReplyTo)
+	if at, ok := l.Cause(); ok {
+		add("Sent by", Readable(at.DocumentID))
+	}
 	if ttl := l.header().TTL; ttl > 0 {
 		add("Time to live", ttl.String())
 	}

@@ -107,6 +107,8 @@ type Follower struct {
 	Partial bool
 	// ScanLimit is [Lookup.ScanLimit].
 	ScanLimit int
+	// AddOthers, if set, is called to add further sources once a record has something to follow.
+	AddOthers func()
 
 	sources []*FlowSource
 	reads   int
@@ -135,7 +137,7 @@ func (f *Follower) Follow(ctx context.Context, source string, at Location) *Flow
 
 	w := &walk{Follower: f, flow: &Flow{}, seen: map[recordKey]bool{}, failed: map[*FlowSource]error{}}
 	record, err := w.find(ctx, f.sources[i], at)
-	if err != nil || !HasFlow(record) {
+	if err != nil || !hasFlow(record) {
 		return nil // the trace reports a store that cannot be read
 	}
 
@@ -143,6 +145,9 @@ func (f *Follower) Follow(ctx context.Context, source string, at Location) *Flow
 		return flow
 	}
 	if f.flows == nil {
+		if f.AddOthers != nil {
+			f.AddOthers()
+		}
 		f.flows = map[string]*Flow{}
 	}
 	f.flows[record.Attempt] = w.flow
@@ -158,8 +163,8 @@ func (f *Follower) Follow(ctx context.Context, source string, at Location) *Flow
 	return w.flow
 }
 
-// HasFlow reports whether a record has a cause, steps or effects, even if it does not name them.
-func HasFlow(r worker.Record) bool {
+// hasFlow reports whether a record has a cause, steps or effects, even if it does not name them.
+func hasFlow(r worker.Record) bool {
 	_, caused := causeOf(r)
 	return r.Outbox || caused || len(stepsOf(r)) > 0 || !r.Lineage.IsZero() || hasDigestID(r)
 }
@@ -360,14 +365,14 @@ func (w *walk) followCauses(ctx context.Context, v visited) {
 	}
 }
 
-// findCause completes the node for the cause of effect, and reports whether it is confirmed.
-func (w *walk) findCause(ctx context.Context, n *FlowNode, at Location, effect visited) (visited, bool) {
+// findCause completes the node for the cause of sent, and reports whether it is confirmed.
+func (w *walk) findCause(ctx context.Context, n *FlowNode, at Location, sent visited) (visited, bool) {
 	n.State = StageUnconfirmed
 	n.Detail = "The message names this cause, but no such record was found. " +
 		"It may have expired, or belong to another program."
 
 	key, keyErr := identity.ParseDocumentID(at.DocumentID)
-	lists := func(m worker.SentMessage) bool { return m.MessageID == effect.record.MessageID }
+	lists := func(m worker.SentMessage) bool { return m.MessageID == sent.record.MessageID }
 
 	for _, s := range w.sources {
 		if keyErr == nil && !slices.Contains(s.consumers(), key.Consumer) {
@@ -390,7 +395,10 @@ func (w *walk) findCause(ctx context.Context, n *FlowNode, at Location, effect v
 
 		v := w.visit(n, s, at, r)
 		n.Name = ReadableRecord(r)
-		if !slices.ContainsFunc(r.Lineage.Sent, lists) {
+		if i := slices.IndexFunc(r.Lineage.Sent, lists); i >= 0 { // only the sender knows the message's name
+			sent.node.Name = r.Lineage.Sent[i].Name
+			sent.node.Subject = r.Lineage.Sent[i].Subject
+		} else {
 			n.note("The message names this cause. Its record does not list every message that it sent.")
 		}
 		return v, true

@@ -32,7 +32,9 @@ type getFlags struct {
 	key       keyFlags
 	output    string
 	scanLimit int
-	page      worker.RecordQuery
+	// shared holds the flags that also apply to the program's other sources.
+	shared *pflag.FlagSet
+	page   worker.RecordQuery
 }
 
 func newGet(sys system) *cobra.Command {
@@ -80,6 +82,8 @@ Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or
 			if len(args) == 0 {
 				return cfg.getPartition(c.Context(), sys, f)
 			}
+
+			f.shared = sharedFlags(sys, c.Flags())
 			return cfg.get(c.Context(), sys, f, args[0], c.Flags().Changed("kind"))
 		},
 	}
@@ -149,7 +153,7 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string, k
 		return err
 	}
 
-	trace, err := c.trace(ctx, tracer, l)
+	trace, flow, err := c.traceAndFollow(ctx, sys, f.shared, tracer, l)
 	if err != nil {
 		return err
 	}
@@ -169,6 +173,7 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string, k
 
 	found := newGetOutput(id, inspection)
 	found.Trace = trace
+	found.Flow = flow
 	if l.Partition == "" && l.Kind == "" && l.Caller == "" && l.EventSource == "" {
 		found.addListing(ctx, tracer, f.page, value)
 	}
@@ -192,6 +197,7 @@ func (c config) writeFound(sys system, f getFlags, found getOutput, absent bool)
 	if traced {
 		c.writeTimeline(sys.Stdout, found.Trace)
 	}
+	c.writeFlow(sys, f.shared, found.Flow)
 	if !absent {
 		if err := found.table(sys.Stdout, c.program.driver().Terms()); err != nil {
 			return err
@@ -224,19 +230,23 @@ func (c config) openTracer(ctx context.Context, sys system) (driver.Store, deadl
 	return store, tracer, nil
 }
 
-func (c config) trace(ctx context.Context, tracer deadletter.Tracer, l deadletter.Lookup) (deadletter.Trace, error) {
-	if c.Broker.ConnectionString != "" || c.Broker.Namespace != "" {
-		broker, err := c.reviewBroker(false)
-		if err != nil {
-			return deadletter.Trace{}, err
+// withBroker adds the queues to a tracer, if Service Bus is configured. The caller must call the
+// function to close them.
+func (c config) withBroker(tracer deadletter.Tracer) (deadletter.Tracer, func(), error) {
+	if c.Broker.ConnectionString == "" && c.Broker.Namespace == "" {
+		if !c.namesEntity() {
+			tracer.Settings.Queue = "" // the default name is only a guess, so search the whole journal
 		}
-		defer broker.Close()
-		tracer.Broker = broker
-	} else if !c.namesEntity() {
-		tracer.Settings.Queue = "" // the default name is only a guess, so search the whole journal
+		return tracer, func() {}, nil
 	}
 
-	return tracer.Trace(ctx, l), nil
+	broker, err := c.reviewBroker(false)
+	if err != nil {
+		return tracer, nil, err
+	}
+
+	tracer.Broker = broker
+	return tracer, broker.Close, nil
 }
 
 // migrationGaps describes the former key and partition sources. A migration moves no documents, and
@@ -320,6 +330,7 @@ type getOutput struct {
 	Program        string                   `json:"program,omitempty"`
 	ProgramVersion string                   `json:"programVersion,omitempty"`
 	MessageID      string                   `json:"messageId,omitempty"`
+	SessionID      string                   `json:"sessionId,omitempty"`
 	SequenceNumber int64                    `json:"sequenceNumber,omitempty"`
 	EnqueuedAt     time.Time                `json:"enqueuedAt,omitzero"`
 	CommittedAt    time.Time                `json:"committedAt,omitzero"`
@@ -334,6 +345,7 @@ type getOutput struct {
 	Documents      []driver.Document        `json:"documents,omitzero"`
 	Body           string                   `json:"body,omitempty"`
 	BodyBase64     []byte                   `json:"bodyBase64,omitempty"`
+	Flow           *deadletter.Flow         `json:"flow,omitempty"`
 	// Listing is set if the value names a partition.
 	Listing *deadletter.Listing `json:"listing,omitempty"`
 	*driver.Cost
@@ -354,6 +366,7 @@ func newGetOutput(id string, i driver.Inspection) getOutput {
 		Program:        r.Program,
 		ProgramVersion: r.ProgramVersion,
 		MessageID:      r.MessageID,
+		SessionID:      r.SessionID,
 		SequenceNumber: r.SequenceNumber,
 		EnqueuedAt:     r.EnqueuedAt,
 		CommittedAt:    r.CommittedAt,
@@ -408,6 +421,7 @@ func (s getOutput) table(out io.Writer, t terms.Terms) error {
 		{"key", s.Key},
 		{"program", strings.TrimSpace(s.Program + " " + s.ProgramVersion)},
 		{"message id", s.MessageID},
+		{"session", s.SessionID},
 		{"sequence number", sequence},
 		{"enqueued", formatTime(s.EnqueuedAt)},
 		{"committed", formatTime(s.CommittedAt)},

@@ -29,12 +29,15 @@ type lookupPage struct {
 
 	Title   string
 	Results []lookupResult
+
+	flows flows
 }
 
 type lookupResult struct {
 	deadletter.Trace
 	Source   *source
 	Document string
+	Flow     *flowView
 	// Traced is false if there is no timeline to show, not even an empty one.
 	Traced bool
 	// Listing is the result of Query. It is nil unless a partition was asked for or found.
@@ -62,7 +65,9 @@ func (s *Server) lookup(w http.ResponseWriter, r *http.Request) error {
 		p.NeedsEventSource = p.NeedsEventSource || src.Settings().NeedsEventSource()
 	}
 
+	p.flows = s.newFlows(p.scanLimit())
 	for _, result := range eachSource(s, func(src *source) lookupResult { return src.search(r.Context(), p) }) {
+		result.Flow = p.flows.of(r.Context(), result.Source, result.Record)
 		if result.Traced || result.Listing != nil || result.Gaps != nil {
 			p.Results = append(p.Results, result)
 		}
@@ -70,6 +75,13 @@ func (s *Server) lookup(w http.ResponseWriter, r *http.Request) error {
 	p.Title = p.title()
 
 	return s.render(w, r, http.StatusOK, "lookup", frame{Title: "Look up a message", Section: "lookup", Page: p})
+}
+
+func (p lookupPage) scanLimit() int {
+	if p.Deep {
+		return deepScanLimit
+	}
+	return deadletter.DefaultScanLimit
 }
 
 func unlessBlank(text string) string {
@@ -139,10 +151,7 @@ func (s *source) search(ctx context.Context, p lookupPage) lookupResult {
 func (s *source) trace(ctx context.Context, p lookupPage) lookupResult {
 	result := lookupResult{Source: s, Traced: true}
 
-	l := deadletter.Lookup{Value: p.Key, Exact: p.Exact, Caller: p.Caller, ScanLimit: deadletter.DefaultScanLimit}
-	if p.Deep {
-		l.ScanLimit = deepScanLimit
-	}
+	l := deadletter.Lookup{Value: p.Key, Exact: p.Exact, Caller: p.Caller, ScanLimit: p.scanLimit()}
 	if s.Settings().NeedsEventSource() {
 		l.EventSource = p.EventSource
 	}
@@ -155,7 +164,7 @@ func (s *source) trace(ctx context.Context, p lookupPage) lookupResult {
 		l.Partition = partition
 	}
 
-	result.Trace = s.Tracer.Trace(ctx, l)
+	result.Trace = p.flows.tracers[s].Trace(ctx, l)
 	result.Document = deadletter.Clip(deadletter.Indented(result.Stored), shownBody)
 
 	return result

@@ -27,6 +27,7 @@ type messagePage struct {
 	Path     string
 	Archived bool
 	ID       string
+	Sender   *causeLink
 	Notices  []deadletter.Notice
 	Body     deadletter.Body
 	// Decoded is true if Body.Text was decompressed or unwrapped.
@@ -128,6 +129,7 @@ func (s *source) message(w http.ResponseWriter, r *http.Request, item deadletter
 		Path:     s.messagePath(r),
 		Archived: r.PathValue("archive") != "",
 		Body:     deadletter.BodyOf(l.Message, shownBody),
+		Sender:   s.causeOf(l),
 		Changes:  item.Changes(),
 		Facts:    l.Facts(s.Settings().Queue),
 		ReadOnly: s.guard.checkOperator(r),

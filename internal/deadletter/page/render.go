@@ -65,7 +65,8 @@ func parseTemplates() (map[string]*template.Template, error) {
 		"counts", "dashboard", "edit", "erase", "error", "history", "job", "list", "lookup", "message", "outcome", "plan",
 	} {
 		t, err := template.New(name).Funcs(functions()).
-			ParseFS(files, "templates/layout.html", "templates/overview.html", "templates/"+name+".html")
+			ParseFS(files, "templates/layout.html", "templates/overview.html", "templates/flow.html",
+				"templates/"+name+".html")
 		if err != nil {
 			return nil, err
 		}

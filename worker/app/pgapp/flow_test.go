@@ -1,0 +1,113 @@
+package pgapp_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/pgstore/pgtest"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/admission"
+	"github.com/orderworker/orderworker/worker/app"
+	"github.com/orderworker/orderworker/worker/app/apptest"
+	"github.com/orderworker/orderworker/worker/app/pgapp"
+)
+
+// bookingFlow has two sources with different keys and partitions, which both come from the body.
+func bookingFlow(onPostgres bool) app.Program {
+	type charge struct{ Invoice, Account string }
+
+	booking := func(context.Context, worker.Message) (worker.Effects, error) {
+		deposit := worker.JSONMessage("payments", "Deposit", charge{"i 1", "Zürich 7"})
+		rest := worker.JSONMessage("payments", "Rest", charge{"i 2", "Zürich 7"})
+		reminder := worker.JSONMessage("payments", "Reminder", charge{"i 3", "Zürich 7"})
+		reminder.ScheduledAt = time.Now().Add(time.Hour)
+		return worker.Effects{}.Send(deposit, rest, reminder), nil
+	}
+	payment := func(_ context.Context, m worker.Message) (worker.Effects, error) {
+		if m.Subject == "Rest" {
+			return worker.Effects{}, worker.Reject("CardDeclined", errors.New("the card was declined"))
+		}
+		return worker.Effects{}.Send(worker.JSONMessage("mail", "Receipt", struct{}{})), nil
+	}
+
+	p := app.Program{Name: "hotel", Sources: []app.Program{
+		{Name: "bookings", Changes: true, Destinations: []string{"payments"}, Handler: worker.HandlerFunc(booking)},
+		{
+			Name:         "payments",
+			Changes:      true,
+			Key:          admission.FromBody("/Invoice"),
+			Partition:    admission.MustParsePartitionSource("body:/Account"),
+			Destinations: []string{"mail"},
+			Handler:      worker.HandlerFunc(payment),
+		},
+	}}
+	for i := range p.Sources {
+		if onPostgres {
+			p.Sources[i].Store = pgapp.Driver{}
+			p.Sources[i].Changes = false
+		}
+	}
+	return p
+}
+
+func TestGet_FollowsFlowAcrossSourcesInEachStore(t *testing.T) {
+	t.Parallel()
+
+	for name, onPostgres := range map[string]bool{"Cosmos DB": false, "PostgreSQL": true} {
+		t.Run(name, func(t *testing.T) {
+			settings := []string{
+				"PAYMENTS_SERVICEBUS_QUEUE=payments", "PAYMENTS_WORKER_CONSUMER=payments", "WORKER_OUTGOING_IDS=uuid",
+			}
+			if onPostgres {
+				settings = append(settings, pgtest.Setting(t, ""))
+			}
+			apptest.Test(t, bookingFlow(onPostgres), followsBooking, settings...)
+		})
+	}
+}
+
+func followsBooking(t *testing.T, s *apptest.Service) {
+	s.Advance(2 * time.Second) // the sources learn of each other
+	s.WhenMessage(apptest.Message{ID: "b1", SessionID: "east", Body: `{}`})
+
+	get := func(args ...string) deadletter.Flow {
+		var output struct{ Flow deadletter.Flow }
+		require.NoError(t, json.Unmarshal([]byte(s.Run(append(args, "-o", "json")...)), &output))
+		return output.Flow
+	}
+
+	sent := get("get", "b1").Record.Sent
+	require.Len(t, sent, 3)
+	require.Equal(t,
+		[]deadletter.Stage{deadletter.StageCommitted, deadletter.StageDeadLettered, deadletter.StageScheduled},
+		[]deadletter.Stage{sent[0].State, sent[1].State, sent[2].State})
+	require.Equal(t, deadletter.StageSent, sent[0].Sent[0].State)
+
+	text := s.Run("get", "b1")
+	require.Regexp(t, `session +east`, text)
+	require.Contains(t, text, "--source payments deadletter show 2")
+	require.Regexp(t, `(?i)sent by +b1`, s.Run("--source=payments", "deadletter", "show", "2"))
+
+	// The suggested command leads to the effect, and from there back to its cause.
+	_, command, _ := strings.Cut(text, "--source payments get ")
+	command, _, _ = strings.Cut(command, "\n")
+	args := []string{"--source=payments", "get", sent[0].DocumentID}
+	if !strings.HasSuffix(command, deadletter.ShellWord(sent[0].DocumentID)) {
+		require.Contains(t, command, "--partition-value="+deadletter.ShellWord(sent[0].Partition))
+		args = append(args, "--partition-value="+sent[0].Partition)
+	}
+
+	cause := get(args...).Causes[0]
+	require.Equal(t, []any{"b1", "bookings", deadletter.StageCommitted}, []any{cause.Name, cause.Source, cause.State})
+
+	s.Run("--source=payments", "deadletter", "discard", "2", "--reason=paid in cash", "--accept-warning",
+		"--no-archive")
+	require.Equal(t, deadletter.StageDiscarded, get("get", "b1").Record.Sent[1].State)
+}

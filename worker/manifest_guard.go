@@ -23,8 +23,8 @@ type manifestGuard struct {
 	place    string // what the location is called
 	view     atomic.Pointer[manifestView]
 	conflict chan error // holds the first mismatch, for watch
-	// founded is true if this process has proposed the source's first generation.
-	founded atomic.Bool
+	// founded tells watch that this process has proposed the first generation of a source that sends.
+	founded chan struct{}
 
 	turn       chan struct{} // a cancellable mutex for the fields below
 	log        manifest.Log
@@ -36,6 +36,7 @@ type manifestGuard struct {
 
 func newManifestGuard(c Config, s Store, a *admission.Admitter) *manifestGuard {
 	g := &manifestGuard{config: c, conflict: make(chan error, 1), turn: make(chan struct{}, 1)}
+	g.founded = make(chan struct{}, 1)
 	g.view.Store(&manifestView{admitter: a})
 
 	if store, ok := s.(ManifestStore); ok {
@@ -111,8 +112,11 @@ func (g *manifestGuard) reconcile(log manifest.Log, write bool) (*manifest.Gener
 	}
 	if write && (len(history) == 0 || !next.Equivalent(history.Last())) {
 		g.first = g.first || len(history) == 0
-		if len(history) == 0 {
-			g.founded.Store(true)
+		if len(history) == 0 && len(g.config.Outbox.Destinations) > 0 {
+			select {
+			case g.founded <- struct{}{}:
+			default:
+			}
 		}
 		return &next, nil
 	}
@@ -169,19 +173,17 @@ func checkReservation(log manifest.Log, next manifest.Generation) error {
 
 // watch returns the first conflict with the manifest, or nil when ctx ends.
 func (g *manifestGuard) watch(ctx context.Context) error {
-	// Sources that start together register in any order, and a sender needs to know its receivers.
-	wait := manifestMaxAge
-	if g.founded.Load() && len(g.config.Outbox.Destinations) > 0 {
-		wait = time.Second
-	}
-
-	for ; ; wait = manifestMaxAge {
+	for wait := manifestMaxAge; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case err := <-g.conflict:
 			return err
+		case <-g.founded:
+			// Sources that start together register in any order, and a sender needs its receivers.
+			wait = time.Second
 		case <-time.After(wait):
+			wait = manifestMaxAge
 			_ = g.sync(ctx, false, 0) // conflicts arrive above, and the circuit breaker reports outages
 		}
 	}

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"encoding/base64"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -27,7 +28,18 @@ func (d deployment) deadLetters(t *testing.T, dir, name string) string {
 	port := captures(`(?m)^COSMOS_ENDPOINT=.*:(\d+)`, strings.Join(d.Environ(), "\n"))
 	require.Len(t, port, 1)
 
-	return regexp.MustCompile(`localhost:\d+`).ReplaceAllString(redated(read(t, dir, name)), "localhost:"+port[0])
+	update := func(text string) string {
+		return regexp.MustCompile(`localhost:\d+`).ReplaceAllString(redated(text), "localhost:"+port[0])
+	}
+
+	// An import compares a line with its encoded original. Ephemeral ports have five digits, so the
+	// lengths in that encoding still hold.
+	const member = `"original_b64":"`
+	return regexp.MustCompile(member+`[^"]+`).ReplaceAllStringFunc(update(read(t, dir, name)), func(found string) string {
+		original, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(found, member))
+		require.NoError(t, err)
+		return member + base64.StdEncoding.EncodeToString([]byte(update(string(original))))
+	})
 }
 
 // eachBaseline runs test with the current version on the documents of each release.

@@ -197,7 +197,7 @@ func stepsOf(r worker.Record) (steps []FlowStep) {
 		switch {
 		case s.Name == "":
 			continue
-		case s.Result != nil, r.Erased:
+		case s.Result != nil:
 			state = "done"
 		case r.Claim != nil && !r.Claim.Over:
 			state = "in-progress"

@@ -54,7 +54,8 @@ func newGet(sys system) *cobra.Command {
 
 The timeline shows whether the message is committed, queued, waiting for a retry, claimed, blocked
 in a session, pending in the outbox, dead-lettered or discarded. It names any place that could not
-be searched completely. The queues are searched only if Service Bus is configured.
+be searched completely. The queues are searched only if Service Bus is configured. A record
+also shows what caused it, its steps and the messages that it sent, in all sources of the program.
 
 KEY is a MessageId, the value that WORKER_KEY selects, a request's key, or any ID from the log or
 from another command. For the ID of an outgoing message that was not found itself, get shows its

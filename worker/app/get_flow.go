@@ -10,6 +10,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
+	"github.com/orderworker/orderworker/worker/identity"
 )
 
 // flowSource returns c as a source of a flow.
@@ -197,7 +198,13 @@ func (w flowWriter) commandFor(n *deadletter.FlowNode) string {
 		in = config{command: w.sys.commandOf(w.sys.source(n.Source)), given: w.sys.givenFlags(w.shared)}
 	}
 
-	id := deadletter.ShellWord(cmp.Or(n.DocumentID, n.MessageID))
+	// Where the MessageId is the key, it is easier to read than its escaped form.
+	id := cmp.Or(n.DocumentID, n.MessageID)
+	if key, err := identity.ParseDocumentID(id); err == nil && key.Kind == identity.String && key.Value == n.MessageID {
+		id = n.MessageID
+	}
+	id = deadletter.ShellWord(id)
+
 	switch {
 	case n.DeadLetter != 0:
 		return in.suggest("deadletter show %d", n.DeadLetter)

@@ -15,8 +15,8 @@ import (
 // alwaysKept is what no erasure reaches.
 var alwaysKept = []string{
 	"The handler's own [[documents]], even where they repeat a message's body. Erase them in your application.",
-	"Keys, message and session IDs, partition values, content hashes, and the names of steps and outgoing " +
-		"messages. They recognise and trace a repeat.",
+	"Keys, message and session IDs, partition values, content hashes, the operations of requests, and the names of " +
+		"steps and outgoing messages. They recognise and trace a repeat.",
 	"Messages on the broker: queued, scheduled, deferred and dead-lettered ones, and those already sent. " +
 		"Discarding a dead letter archives it, so erase again afterwards.",
 	"The records of the consumers that received those outgoing messages under another key and partition.",

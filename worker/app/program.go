@@ -69,8 +69,9 @@ type Program struct {
 	// Flags defines additional flags, written --name, for every command.
 	Flags func(*flag.FlagSet)
 	// Setup opens the handler's dependencies and returns the handler, or nil to use Handler. It
-	// runs once, after flags are parsed, for run, check, deadletter and outbox. Its context ends
-	// when shutdown begins, before messages have drained; release resources with [Env.OnStop].
+	// runs once, after flags are parsed, for run, check, deadletter, outbox, claims and erase. Its
+	// context ends when shutdown begins, before messages have drained; release resources with
+	// [Env.OnStop].
 	Setup func(context.Context, *Env) (worker.Handler, error)
 
 	// Sources runs several consumers in one process. Each has its own handler, Setup, queue or

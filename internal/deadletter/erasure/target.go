@@ -17,6 +17,8 @@ type Query struct {
 	// Key is a key's value, or a document ID.
 	Key  string
 	Kind identity.Kind
+	// Exact is true if Key is known to be a document ID.
+	Exact bool
 	// Caller is set for a request, and EventSource for a CloudEvent.
 	Caller, EventSource string
 	Partition           string
@@ -77,6 +79,10 @@ func (e *Eraser) target(ctx context.Context, q Query) (t Target, err error) {
 	if q.Key == "" {
 		return t, nil
 	}
+	if q.Exact {
+		t.DocumentIDs = []string{q.Key}
+		return t, validID(q.Key)
+	}
 
 	key := keyOf(q)
 	if err := key.Validate(); err != nil {
@@ -121,7 +127,11 @@ func keyOf(q Query) identity.Key {
 }
 
 // isDocumentID reports whether text is the document ID of a key other than itself.
-func isDocumentID(text string) bool {
-	_, err := identity.ParseDocumentID(text)
-	return strings.Contains(text, "~") && (err == nil || errors.Is(err, identity.ErrDigest))
+func isDocumentID(text string) bool { return strings.Contains(text, "~") && validID(text) == nil }
+
+func validID(text string) error {
+	if _, err := identity.ParseDocumentID(text); err != nil && !errors.Is(err, identity.ErrDigest) {
+		return invalid("this is not the ID of any key")
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -32,11 +33,42 @@ type erasePage struct {
 
 func erasureQuery(values url.Values) erasure.Query {
 	return erasure.Query{
-		Key:         values.Get("key"),
+		Key:         cmp.Or(values.Get("id"), values.Get("key")),
+		Exact:       values.Get("id") != "",
 		Caller:      values.Get("caller"),
 		EventSource: values.Get("event-source"),
 		Partition:   values.Get("partition"),
 	}
+}
+
+// EraseLink returns the address of the preview for what a lookup has found, or "".
+func (r lookupResult) EraseLink(asked lookupPage) string {
+	s := r.Source
+	query := url.Values{}
+
+	switch {
+	case s.Eraser == nil:
+		return ""
+	case r.Record.DocumentID != "":
+		query.Set("id", r.Record.DocumentID)
+		if s.Settings().NeedsPartition() {
+			query.Set("partition", s.Tracer.PartitionValue(r.Record.Partition))
+		}
+	case r.Listing != nil:
+		query.Set("partition", r.Listing.Value)
+	case len(r.Events) > 0:
+		query = url.Values{"key": {asked.Key}, "caller": {asked.Caller}}
+		if s.Settings().NeedsPartition() {
+			query.Set("partition", asked.Partition)
+		}
+		if s.Settings().NeedsEventSource() {
+			query.Set("event-source", asked.EventSource)
+		}
+	default:
+		return ""
+	}
+
+	return s.Base + "/erase?" + query.Encode()
 }
 
 func (s *source) previewErasure(w http.ResponseWriter, r *http.Request) error {

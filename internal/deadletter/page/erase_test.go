@@ -84,6 +84,24 @@ func TestErase_NeedsAnOperatorATokenAReasonAndAConfirmation(t *testing.T) {
 	require.Contains(t, w.journal.dump(), "erase done by Operator@example.org for ticket 1")
 }
 
+func TestErase_IsLinkedFromALookupForOperators(t *testing.T) {
+	w, _ := startBehindProxy(t)
+	w.apply("order 7", `{}`)
+	const link = "/erase?id=order~207"
+
+	v := w.anonymous()
+	v.get("/login?role=Reader")
+	_, body := v.get("/lookup?key=order+7")
+	require.NotContains(t, body, "/erase")
+
+	v.get("/login?role=Operator")
+	_, body = v.get("/lookup?key=order+7")
+	require.Contains(t, body, link)
+
+	_, body = v.get(link)
+	require.Contains(t, body, "To be erased for order 7")
+}
+
 func TestInABrowser_PreviewAndErase(t *testing.T) {
 	simulation.Long(t)
 	atEachWidth(t, func(t *testing.T, w *fixture, b *browser) {

@@ -64,7 +64,9 @@ func (e *readable) Unwrap() error { return e.cause }
 func Explain(f Fault, err error) string { return withResponse(Advise(Fault.Advice, f, err), err) }
 
 // ExplainSending is [Explain] for a send error.
-func ExplainSending(err error) string { return withResponse(Advise(Fault.SendingAdvice, Of(err), err), err) }
+func ExplainSending(err error) string {
+	return withResponse(Advise(Fault.SendingAdvice, Of(err), err), err)
+}
 
 func withResponse(advice string, err error) string {
 	if text := Text(err); text != "" {

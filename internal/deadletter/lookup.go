@@ -61,7 +61,8 @@ type reading struct {
 // reported in [Trace.Gaps].
 func (t Tracer) Trace(ctx context.Context, l Lookup) Trace {
 	if len(l.Value) > MaxLookupBytes {
-		return emptyTrace(fmt.Sprintf("The value has %d bytes, and no ID has more than %d.", len(l.Value), MaxLookupBytes))
+		return emptyTrace(
+			fmt.Sprintf("The value has %d bytes, and no ID has more than %d.", len(l.Value), MaxLookupBytes))
 	}
 
 	readings, gaps := t.readings(l)
@@ -233,7 +234,8 @@ func (t Tracer) senderReading(text string) reading {
 	}
 
 	name, sender, ok := strings.Cut(text, phraseSentBy)
-	for part, phrase := range map[string]string{storable.PartInboxRecord: phraseRecord, storable.PartOutbox: phraseOutbox} {
+	phrases := map[string]string{storable.PartInboxRecord: phraseRecord, storable.PartOutbox: phraseOutbox}
+	for part, phrase := range phrases {
 		if rest, found := strings.CutPrefix(text, phrase); found {
 			name, sender, ok = part, rest, true
 		}

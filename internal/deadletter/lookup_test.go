@@ -38,7 +38,8 @@ func FuzzTrace_AcceptsAnyValue(f *testing.F) {
 	admitter, err := admission.New(config)
 	require.NoError(f, err)
 	tracer := deadletter.Tracer{
-		Journal: &journaltest.Memory{}, Store: storetest.NewMem(), Admitter: admitter, PartitionSource: config.Partition,
+		Journal: &journaltest.Memory{}, Store: storetest.NewMem(), Admitter: admitter,
+		PartitionSource: config.Partition,
 	}
 
 	f.Fuzz(func(t *testing.T, value string) {

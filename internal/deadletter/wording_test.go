@@ -22,8 +22,9 @@ func TestRetryTime_DoesNotPromiseAWaitForADependency(t *testing.T) {
 
 func TestItem_WarnsOfAnExpiredClaimOnce(t *testing.T) {
 	const detail = "Attempt 1 never committed. Its external calls may have succeeded. Check the systems it calls."
+	const cause = "The gateway timed out."
 
-	for description, want := range map[string]string{detail: "", "The gateway timed out. " + detail: "The gateway timed out."} {
+	for description, want := range map[string]string{detail: "", cause + " " + detail: cause} {
 		m := &amqp.Message{ApplicationProperties: map[string]any{"DeadLetterErrorDescription": description}}
 		item := deadletter.Item{
 			DeadLetter: &deadletter.DeadLetter{Message: m},

@@ -67,8 +67,9 @@ are recorded in that partition.
 
 Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or configuration,
 4 nothing is stored (the timeline is still printed).`,
-		Example: sys.expandName("  {program} get 1042\n  {program} get 1042 -o json\n  {program} get k1 --caller web\n" +
-			"  {program} get M42 --partition-value 913\n  {program} get --partition-value 913 --newest-first"),
+		Example: sys.expandName("  {program} get 1042\n  {program} get 1042 -o json\n" +
+			"  {program} get k1 --caller web\n  {program} get M42 --partition-value 913\n" +
+			"  {program} get --partition-value 913 --newest-first"),
 		RunE: func(c *cobra.Command, args []string) error {
 			cfg, err := resolve(sys, c.Flags(), settings.Lookup)
 			if err != nil {
@@ -160,7 +161,8 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string, k
 	}
 
 	// The trace can find a record elsewhere, for example in a partition that was not given.
-	if at := trace.Record; at.DocumentID != "" && (absent || at.DocumentID != id || at.Partition != cmp.Or(l.Partition, id)) {
+	inspected := deadletter.Location{Partition: cmp.Or(l.Partition, id), DocumentID: id}
+	if at := trace.Record; at.DocumentID != "" && (absent || at != inspected) {
 		id = at.DocumentID
 		absent = false
 		if inspection, err = store.Inspect(ctx, at.Partition, id); err != nil {

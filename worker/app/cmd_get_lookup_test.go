@@ -61,8 +61,9 @@ func openBoxOffice(t *testing.T, o testenv.Options, partition string, settings .
 func (b *boxOffice) book(caller, key, body string) {
 	b.t.Helper()
 	reserve := func(_ context.Context, m worker.Message) (worker.Effects, error) {
+		expire := worker.Outgoing{Name: "Expire", To: "orders", Body: m.Body, ScheduledAt: time.Now().Add(time.Hour)}
 		return worker.Apply(worker.Upsert(fmt.Sprint("booking-", len(key)), []byte(`{"seats":2}`))).
-			Send(worker.Outgoing{Name: "Expire", To: "orders", Body: m.Body, ScheduledAt: time.Now().Add(time.Hour)}), nil
+			Send(expire), nil
 	}
 
 	request := worker.Request{Caller: caller, Key: key, Operation: "POST /bookings", Body: []byte(body)}
@@ -212,11 +213,13 @@ func TestGet_ListsAPartitionInPages(t *testing.T) {
 	}
 
 	_, output := b.get("--partition-value", partition, "--limit=2")
-	require.Regexp(t, `request k1 from web +POST /bookings +committed +~event.request:web.k1\n.* m0 +Paid +committed`, output)
+	require.Regexp(t,
+		`request k1 from web +POST /bookings +committed +~event.request:web.k1\n.* m0 +Paid +committed`, output)
 
 	after := regexp.MustCompile(`Next page: .* (--after=\S+) --limit=2\n`).FindStringSubmatch(output)
 	require.NotNil(t, after, output)
-	require.Equal(t, "m1", b.found("--partition-value", partition, strings.ReplaceAll(after[1], "'", "")).Listing.Rows[0].Readable)
+	next := strings.ReplaceAll(after[1], "'", "")
+	require.Equal(t, "m1", b.found("--partition-value", partition, next).Listing.Rows[0].Readable)
 	require.Equal(t, "m49", b.found("--partition-value", partition, "--newest-first").Listing.Rows[0].Readable)
 
 	follow := func(page, link string) string {

@@ -48,7 +48,8 @@ func TestInABrowser_ListAPartition(t *testing.T) {
 		source := &o.Sources[0]
 		source.Tracer.Store = onePartition{source.Tracer.Store, records}
 		source.Tracer.Settings.Scope.Partition = "body:/store"
-		source.Reviewer = deadletter.NewReviewer(source.Tracer.Broker, nil, source.Tracer.Journal, source.Tracer.Settings)
+		tracer := source.Tracer
+		source.Reviewer = deadletter.NewReviewer(tracer.Broker, nil, tracer.Journal, tracer.Settings)
 		o.Write = false
 	})
 

@@ -340,6 +340,7 @@ type getOutput struct {
 	Fingerprint    *fingerprint.Fingerprint `json:"fingerprint,omitempty"`
 	Outcome        json.RawMessage          `json:"outcome,omitempty"`
 	Stale          bool                     `json:"stale,omitempty"`
+	Erased         bool                     `json:"erased,omitempty"`
 	Ignored        string                   `json:"ignored,omitempty"`
 	Steps          []getStep                `json:"steps,omitempty"`
 	Claim          string                   `json:"claim,omitempty"`
@@ -376,6 +377,7 @@ func newGetOutput(id string, i driver.Inspection) getOutput {
 		Fingerprint:    r.Fingerprint,
 		Outcome:        r.Outcome,
 		Stale:          r.Stale,
+		Erased:         r.Erased,
 		Ignored:        r.Ignored,
 		Unknown:        r.Unknown,
 		Missing:        r.MissingParts,
@@ -416,7 +418,11 @@ func (s getOutput) table(out io.Writer, t terms.Terms) error {
 
 	var steps []string
 	for _, step := range s.Steps {
-		steps = append(steps, step.Name+": "+cmp.Or(string(step.Result), "in doubt"))
+		result := cmp.Or(string(step.Result), "in doubt")
+		if s.Erased {
+			result = "erased"
+		}
+		steps = append(steps, step.Name+": "+result)
 	}
 
 	writeFields(out, [][2]string{

@@ -64,7 +64,7 @@ func TestErase_LeavesNoContentOfAPartitionInTheStore(t *testing.T) {
 		require.Equal(t, after, f.dump(), "a repeat writes nothing")
 		require.Regexp(t, `erase +done.*partition c1 .*ticket 1`, f.run(0, "deadletter", "log"))
 		require.Contains(t, f.run(4, "deadletter", "restore", "5", "--reason", "test"), "was erased")
-		require.Contains(t, f.run(0, "get", "m1", "--partition-value", "c1"), "An operator has erased")
+		require.Regexp(t, `(?s)An operator has erased.*verify: erased`, f.run(0, "get", "m1", "--partition-value", "c1"))
 
 		calls, replies := f.calls.Load(), f.replies()
 		f.deliver("m1", "c1", first)

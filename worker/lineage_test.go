@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/Azure/go-amqp"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/internal/causelink"
@@ -143,6 +144,34 @@ func TestLineage_IsBounded(t *testing.T) {
 		require.NoError(b, err)
 		require.NotContains(b, string(stored), "secret")
 		require.Less(b, len(stored), 40_000)
+	})
+}
+
+func TestLineage_CauseFitsBesideLargestMessage(t *testing.T) {
+	t.Parallel()
+
+	withLineageBank(t, func(b *bank, sent *sentMessages) {
+		const limit, reserved = 256 << 10, 4 << 10
+		b.config.Outbox.UUIDs = false
+
+		m := received(strings.Repeat("k", 128), `{}`)
+		m.ApplicationProperties = map[string]any{
+			"account":     strings.Repeat("p", 200),
+			"traceparent": strings.Repeat("t", 1024),
+			"tracestate":  strings.Repeat("t", 1024),
+		}
+		largest := worker.Outgoing{Name: "n", To: "events", Body: make([]byte, limit-reserved)}
+		require.True(b, b.replica(returning(worker.Effects{}.Send(largest), nil)).Process(b.Context(), m).Committed())
+
+		got := sent.all[0]
+		require.Len(b, got.ApplicationProperties, 3)
+		encoded, err := (&amqp.Message{
+			Properties:            &amqp.MessageProperties{MessageID: got.MessageID},
+			ApplicationProperties: got.ApplicationProperties,
+			Data:                  [][]byte{got.Body},
+		}).MarshalBinary()
+		require.NoError(b, err)
+		require.Less(b, len(encoded), limit-causelink.MaxBytes)
 	})
 }
 

@@ -255,8 +255,9 @@ func (w *walk) findReceived(ctx context.Context, e *effect) (found visited, doub
 			return visited{}, "Its record could not be read."
 		case err == nil && (doubt == "" || r.MessageID == e.MessageID):
 			v := w.visit(e.node, s, at, r)
-			if r.MessageID != e.MessageID {
+			if r.MessageID != e.MessageID { // the steps and effects are another message's
 				e.node.Steps = nil
+				w.seen[recordKey{r.Program, v.at}] = v.again
 			}
 			return v, ""
 		}

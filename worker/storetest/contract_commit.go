@@ -31,6 +31,7 @@ func createsOne(f *fixture) {
 		MessageID:      c.MessageID,
 		SequenceNumber: c.SequenceNumber,
 		Content:        r.Content,
+		Body:           r.Body,
 		EnqueuedAt:     r.EnqueuedAt,
 		CommittedAt:    r.CommittedAt,
 		Fingerprint:    r.Fingerprint,

@@ -31,7 +31,7 @@ var browsers = []string{"chromium", "chromium-browser", "google-chrome", "google
 type browser struct {
 	t        *testing.T
 	ctx      context.Context //nolint:containedctx // chromedp identifies the browser by it
-	w        *fixture
+	site     string
 	mu       sync.Mutex
 	problems []string // guarded by mu
 }
@@ -41,6 +41,14 @@ const browserTimeout = 2 * time.Minute
 
 func (w *fixture) browse() *browser {
 	w.t.Helper()
+	b := launch(w.t, w.site.URL)
+	b.open(w.key())
+	return b
+}
+
+// launch starts a browser for the site at a URL.
+func launch(t *testing.T, site string) *browser {
+	t.Helper()
 	found := ""
 	for _, name := range browsers {
 		if path, err := exec.LookPath(name); err == nil {
@@ -50,25 +58,24 @@ func (w *fixture) browse() *browser {
 	}
 
 	if found == "" {
-		require.NotEqual(w.t, "1", os.Getenv("BROWSER_REQUIRED"), "BROWSER_REQUIRED=1, but no browser is installed")
-		w.t.Skip("no browser is installed; on Debian: apt-get install -y chromium")
+		require.NotEqual(t, "1", os.Getenv("BROWSER_REQUIRED"), "BROWSER_REQUIRED=1, but no browser is installed")
+		t.Skip("no browser is installed; on Debian: apt-get install -y chromium")
 	}
 
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(found), chromedp.NoSandbox,
 		chromedp.WSURLReadTimeout(time.Minute), chromedp.WindowSize(1360, 900))
 	ctx, cancel := chromedp.NewExecAllocator(context.Background(), options...)
-	w.t.Cleanup(cancel)
+	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
-	w.t.Cleanup(cancel)
+	t.Cleanup(cancel)
 	ctx, cancel = context.WithTimeout(ctx, browserTimeout)
-	w.t.Cleanup(cancel)
-	b := &browser{t: w.t, ctx: ctx, w: w}
-	defer func() { b.open(w.key()) }()
+	t.Cleanup(cancel)
+	b := &browser{t: t, ctx: ctx, site: site}
 
 	// Record dialogs, script errors, CSP violations and failed requests.
-	require.NoError(w.t, chromedp.Listen(ctx, b.recordProblem))
+	require.NoError(t, chromedp.Listen(ctx, b.recordProblem))
 	_, err := chromedp.Call(ctx, log.Enable, cdp.Empty{})
-	require.NoError(w.t, err)
+	require.NoError(t, err)
 	return b
 }
 
@@ -91,7 +98,7 @@ func (b *browser) run(actions ...chromedp.Action[chromedp.Void]) {
 	require.NoError(b.t, chromedp.Do(b.ctx, actions...))
 }
 
-func (b *browser) open(path string) { b.run(chromedp.Navigate(b.w.site.URL + path)) }
+func (b *browser) open(path string) { b.run(chromedp.Navigate(b.site + path)) }
 
 // text returns an element's visible text.
 func (b *browser) text(selector string) string {

@@ -141,7 +141,7 @@ func describe(pg *pgconn.PgError) string {
 }
 
 // invalidEffects returns the error for a handler that has misused the store.
-func invalidEffects(what string) error {
+func invalidEffects(what string) *worker.UnstorableError {
 	return &worker.UnstorableError{
 		Reason: reason.InvalidEffects,
 		Detail: "The handler " + what + ". Nothing was stored. Fix the handler, and reprocess this message.",

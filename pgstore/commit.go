@@ -135,7 +135,9 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 	}
 
 	if cause := unsendable(err); cause != nil {
-		return invalidEffects("queued a statement that cannot be sent: " + cause.Error())
+		invalid := invalidEffects("queued a statement that cannot be sent: " + cause.Error())
+		invalid.Cause = cause
+		return invalid
 	}
 
 	err = withholdValues(err)

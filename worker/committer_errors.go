@@ -126,6 +126,10 @@ func (t *transaction) finalFailure(res *result) *FailedError {
 		return failed(reason.DocumentConflict, ErrConditionFailed)
 	case res.cause == CauseUnstorable && (res.reason == reason.TooDeep || res.reason == reason.NumberOutOfRange):
 		return failed(res.reason, ErrInvalidValue)
+	case res.cause == CauseHandlerError && errors.Is(res.err, ErrInvalidValue):
+		return failed(reason.NeverStorable, nil)
+	case res.cause == CauseHandlerError && res.reason == reason.InvalidEffects: // an undeclared destination
+		return failed(res.reason, nil)
 	case res.cause == CauseUnstorable, res.cause == CauseInvalidEffects, res.cause == CauseConflict:
 		return failed(res.reason, nil)
 	}

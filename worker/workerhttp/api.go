@@ -11,7 +11,7 @@
 // them. The handler returns its response with [Respond], and declines with [Reject].
 //
 // Errors are answered as application/problem+json (RFC 9457), with a reason code in the member
-// "code". Only 503, and 409 with Retry-After, ask the client to repeat the request.
+// "code". Those that a retry may resolve have the header Retry-After.
 package workerhttp
 
 import (

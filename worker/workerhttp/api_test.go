@@ -115,6 +115,7 @@ func TestCommit_ReplaysExactBytes(t *testing.T) {
 func TestCommit_AnswersCertainFailuresAsFinal(t *testing.T) {
 	change := func(c worker.Change) worker.Handler { return returning(worker.Apply(c), nil) }
 	taken, set := []byte(`{"email":"a&b@example.com"}`), worker.Set("/n", 1)
+	undeclared := returning(worker.Effects{}.Send(worker.JSONMessage("other", "Hello", 1)), nil)
 	split := returning(workerhttp.Respond(worker.Effects{}, 200, nil, "Location: /a\r\nSet-Cookie: x=1"))
 
 	for name, c := range map[string]struct {
@@ -134,6 +135,7 @@ func TestCommit_AnswersCertainFailuresAsFinal(t *testing.T) {
 		"long id":                 {change(worker.Upsert(strings.Repeat("x", 2000), []byte(`{}`))), 400, "InvalidValue"},
 		"empty id":                {change(worker.Upsert("", []byte(`{}`))), 400, "InvalidValue"},
 		"plain rejection":         {returning(worker.Effects{}, worker.Reject("No", errors.New("no"))), 400, "No"},
+		"undeclared destination":  {undeclared, 500, "InvalidEffects"},
 		"no effects":              {returning(worker.Effects{}, nil), 500, "InvalidEffects"},
 		"header with a break":     {split, 500, "InvalidEffects"},
 	} {

@@ -66,6 +66,23 @@ func TestPostgres_AnswersViolationsAsFinal(t *testing.T) {
 		}
 	}
 
+	const large = "SELECT $1::int"
+	mux.Handle("POST /large/{route}", api.Commit(worker.Typed(
+		func(ctx context.Context, m worker.Message, r struct{ Route string }) (worker.Effects, error) {
+			if r.Route == "queued" {
+				return worker.Effects{}, pgstore.Queue(ctx, m, large, 1<<40)
+			}
+
+			tx, err := pgstore.Tx(ctx, m)
+			if err == nil {
+				_, err = tx.Exec(ctx, large, 1<<40)
+			}
+			return worker.Effects{}, err
+		})))
+	for _, route := range []string{"direct", "queued"} {
+		requireProblem(t, serve(t.Context(), mux, "POST /large/"+route, "", key("k3")), 400, "InvalidValue")
+	}
+
 	for range 2 { // the read's statement is rolled back
 		require.Equal(t, "1", serve(t.Context(), mux, "GET /count", "").Body.String())
 	}

@@ -77,8 +77,8 @@ var (
 	}
 	errEncoded = newProblem(http.StatusUnsupportedMediaType, reason.UnsupportedEncoding,
 		"Send the body without compression, and JSON as UTF-8.")
-	errIncomplete = newProblem(http.StatusBadRequest, "IncompleteBody",
-		"The body did not arrive whole and in time. Send the request again.")
+	errIncomplete = newProblem(http.StatusRequestTimeout, "IncompleteBody",
+		"The body did not arrive whole and in time. Send the request again.").retry(time.Second)
 
 	errKeyReused = newProblem(http.StatusUnprocessableEntity, "KeyReused",
 		"The key was used for a different request. Use a new key.")

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"mime"
+	"mime/multipart"
 	"net/http"
 	"net/url"
 	"strings"
@@ -37,9 +38,24 @@ func Query(m worker.Message) url.Values {
 	return values
 }
 
+// Parts returns the parts of a multipart request, such as an upload, and otherwise nil. The
+// message's body then holds only the wildcards.
+func Parts(m worker.Message) *multipart.Reader {
+	from, _ := m.ApplicationProperties[requestProperty].(origin)
+	if from.boundary == "" {
+		return nil
+	}
+	return multipart.NewReader(bytes.NewReader(from.body), from.boundary)
+}
+
 // An origin is the value of requestProperty. No message from a broker can have this type, so a
 // sender cannot pose as a caller.
-type origin struct{ caller, query string }
+type origin struct {
+	caller, query string
+	// boundary is empty unless body is multipart.
+	boundary string
+	body     []byte
+}
 
 const requestProperty = "orderworker-request"
 
@@ -68,7 +84,13 @@ func (e *endpoint) admit(w http.ResponseWriter, r *http.Request) (worker.Request
 		request.Properties[each.name] = each.value
 	}
 	request.Properties[callerProperty] = caller
-	request.Properties[requestProperty] = origin{caller: caller, query: r.URL.RawQuery}
+	from := origin{caller: caller, query: r.URL.RawQuery, boundary: boundaryOf(request.ContentType), body: body}
+	request.Properties[requestProperty] = from
+
+	if from.boundary != "" {
+		body = nil
+		request.ContentType = "application/json"
+	}
 
 	var bound bool
 	request.Body, bound, err = path.bind(body)
@@ -77,7 +99,7 @@ func (e *endpoint) admit(w http.ResponseWriter, r *http.Request) (worker.Request
 	}
 
 	if e.commits {
-		request.Digest = e.digest(request.ContentType, body)
+		request.Digest = e.digest(from)
 		request.Key, err = e.key.find(r.Header, bytes.TrimPrefix(request.Body, byteOrderMark))
 	}
 	if !bound {
@@ -127,15 +149,22 @@ func (e *endpoint) authenticate(r *http.Request, body []byte) (string, error) {
 	return caller, nil
 }
 
+func boundaryOf(contentType string) string {
+	kind, parameters, _ := mime.ParseMediaType(contentType)
+	if !strings.HasPrefix(kind, "multipart/") {
+		return ""
+	}
+	return parameters["boundary"]
+}
+
 // digest returns what stands for the body in comparisons, or nil if the body itself does.
-func (e *endpoint) digest(contentType string, body []byte) []byte {
+func (e *endpoint) digest(from origin) []byte {
 	var parts [][]byte
-	switch kind, parameters, _ := mime.ParseMediaType(contentType); {
+	switch {
 	case e.api.Compare != nil:
-		parts = [][]byte{e.api.Compare(body)}
-	case strings.HasPrefix(kind, "multipart/") && parameters["boundary"] != "":
-		// Clients choose a new boundary for each attempt.
-		parts = bytes.Split(body, []byte("--"+parameters["boundary"]))
+		parts = [][]byte{e.api.Compare(from.body)}
+	case from.boundary != "": // clients choose a new one for each attempt
+		parts = bytes.Split(from.body, []byte("--"+from.boundary))
 	default:
 		return nil
 	}

@@ -3,6 +3,7 @@ package workerhttp_test
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -13,6 +14,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/stretchr/testify/require"
 
@@ -71,6 +73,13 @@ func TestCommit_RefusesBadRequests(t *testing.T) {
 		s.mux.ServeHTTP(w, unsized)
 		requireProblem(t, w, http.StatusRequestEntityTooLarge, "TooLarge")
 
+		cut := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/shops/a/users",
+			iotest.ErrReader(io.ErrUnexpectedEOF))
+		w = httptest.NewRecorder()
+		s.mux.ServeHTTP(w, cut)
+		requireProblem(t, w, http.StatusRequestTimeout, "IncompleteBody")
+		require.Equal(t, "1", w.Header().Get("Retry-After"))
+
 		require.Empty(t, s.env.Services.Stored())
 	})
 }
@@ -87,19 +96,42 @@ func TestCommit_AddsWildcardsAfterTheBody(t *testing.T) {
 }
 
 func TestCommit_IgnoresTheMultipartBoundary(t *testing.T) {
-	byCaller := func(c *worker.Config) { c.Admission.Partition = admission.MustParsePartitionSource("property:caller") }
+	firstPart := worker.Typed(func(_ context.Context, m worker.Message, u user) (worker.Effects, error) {
+		part, err := workerhttp.Parts(m).NextPart()
+		if err != nil {
+			return worker.Effects{}, err
+		}
 
-	inService(t, byCaller, func(t *testing.T, s *service) {
-		s.mux.Handle(users, s.api.Commit(echo))
+		content, err := io.ReadAll(part)
+		if err != nil {
+			return worker.Effects{}, err
+		}
+		return workerhttp.Respond(worker.Effects{}, http.StatusOK, append(content, u.Shop...))
+	})
+
+	inService(t, nil, func(t *testing.T, s *service) {
+		s.mux.Handle(users, s.api.Commit(firstPart))
 		upload := func(boundary, content string) *httptest.ResponseRecorder {
 			body := "--" + boundary + "\r\n\r\n" + content + "\r\n--" + boundary + "--\r\n"
 			return s.do(post, body, key("k1"), "Content-Type: multipart/form-data; boundary="+boundary)
 		}
 
 		first := upload("aaa", "\xff\x00")
-		require.Equal(t, http.StatusOK, first.Code, first.Body.String())
+		require.Equal(t, "\xff\x00a", first.Body.String())
 		require.Equal(t, first.Body.String(), upload("bbbb", "\xff\x00").Body.String())
 		requireProblem(t, upload("aaa", "other"), http.StatusUnprocessableEntity, "KeyReused")
+	})
+}
+
+func TestCommit_CanPartitionByCaller(t *testing.T) {
+	byCaller := func(c *worker.Config) { c.Admission.Partition = admission.MustParsePartitionSource("property:caller") }
+
+	inService(t, byCaller, func(t *testing.T, s *service) {
+		s.mux.Handle(users, s.api.Commit(register))
+
+		require.Equal(t, http.StatusCreated, s.do(post, ada, key("k1")).Code)
+		require.Equal(t, http.StatusCreated, s.do(post, ada, key("k1"), "X-Caller: app").Code)
+		requireProblem(t, s.do(post, ada, key("k2"), "X-Caller: app"), http.StatusConflict, "UserExists")
 	})
 }
 
@@ -172,4 +204,5 @@ func TestCaller_CannotBeSetByAMessage(t *testing.T) {
 	m.ApplicationProperties = map[string]any{"caller": "web", "orderworker-request": "web"}
 	require.Empty(t, workerhttp.Caller(m))
 	require.Empty(t, workerhttp.Query(m))
+	require.Nil(t, workerhttp.Parts(m))
 }

@@ -100,7 +100,7 @@ func (c config) setUp(ctx context.Context, sys system, store driver.Store, t *te
 	// The committer gets a separate sender, because requests may still be draining when the worker
 	// closes its own.
 	wc := c.workerConfig(t)
-	wc.Observer = e.outcomes
+	wc.Observer = c.requestObserver(e.outcomes)
 	committer, err := worker.NewCommitter(wc, store)
 	if err != nil {
 		return nil, withCode(exitUsage, err)

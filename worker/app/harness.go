@@ -2,7 +2,9 @@ package app
 
 import (
 	"net"
+	"net/http"
 
+	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/harness"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
@@ -25,6 +27,31 @@ func (c config) listenHTTP() (net.Listener, error) {
 		return c.harness.Listen(), nil
 	}
 	return net.Listen("tcp", c.Listen.HTTP)
+}
+
+// routesHandler returns the handler that serves mux, which holds the routes.
+func (c config) routesHandler(mux *http.ServeMux, routes []route) http.Handler {
+	if c.harness == nil {
+		return mux
+	}
+
+	patterns := make([]string, len(routes))
+	for i, r := range routes {
+		patterns[i] = r.pattern
+	}
+	return c.harness.Routes(mux, patterns)
+}
+
+// requestObserver returns the observer of a committer's events, which go to o.
+func (c config) requestObserver(o worker.Observer) worker.Observer {
+	if c.harness == nil || c.harness.Requests == nil {
+		return o
+	}
+
+	return worker.ObserverFunc(func(e worker.Event) {
+		o.Observe(e)
+		c.harness.Requests(c.Source, e)
+	})
 }
 
 func valuesOf(configs []config) []settings.Values {

@@ -68,7 +68,7 @@ func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(conte
 	}
 
 	server := &http.Server{
-		Handler:           mux,
+		Handler:           c.routesHandler(mux, routes),
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       time.Minute,
 		IdleTimeout:       time.Minute,

@@ -14,6 +14,7 @@ import (
 	"github.com/orderworker/orderworker/testenv"
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 	"github.com/orderworker/orderworker/testenv/servicebus"
+	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app"
 	"github.com/orderworker/orderworker/worker/app/internal/harness"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
@@ -40,6 +41,8 @@ type deployment struct {
 	sources   []*source
 	timeline  *timeline
 	outgoing  *outgoing
+	requests  requests
+	verified  bool     // the unexpected failures have been reported
 	process   *process // nil while the program is stopped
 	routes    atomic.Pointer[pipeListener]
 }
@@ -48,7 +51,8 @@ type deployment struct {
 type process struct {
 	cancel context.CancelFunc
 	exited chan struct{}
-	code   int // set before exited is closed
+	code   int  // set before exited is closed
+	ready  bool // it has been idle once
 	stderr lockedBuffer
 }
 
@@ -80,7 +84,7 @@ func (d *deployment) create(adjust func(*testenv.Options), present time.Time) {
 
 	d.command(&harness.Harness{Plan: func(all []settings.Values) {
 		for _, v := range all {
-			d.sources = append(d.sources, &source{name: v.Source, values: v})
+			d.sources = append(d.sources, newSource(v))
 		}
 	}}, "run")
 
@@ -144,6 +148,7 @@ func (d *deployment) start() {
 	}()
 
 	d.waitUntilIdle()
+	p.ready = true
 }
 
 // stop stops the program as SIGTERM does.
@@ -165,6 +170,8 @@ func (d *deployment) stop() {
 	}
 }
 
+const settingsAdvice = `Env.Getenv sees only the settings that follow the test function, such as "TOKEN=secret".`
+
 // requireRunning ends the test if the program has exited.
 func (d *deployment) requireRunning() {
 	d.t.Helper()
@@ -173,6 +180,9 @@ func (d *deployment) requireRunning() {
 		p := d.process
 		d.process = nil
 		p.cancel()
+		if !p.ready {
+			d.fatalf("the program exited with %d at startup:\n%s\n%s", p.code, &p.stderr, settingsAdvice)
+		}
 		d.fatalf("the program exited with %d:\n%s", p.code, &p.stderr)
 	default:
 	}
@@ -201,6 +211,11 @@ func (d *deployment) harness() *harness.Harness {
 		Dial:      d.services.Dial,
 		Transport: d.services.Account.Transport(), //nolint:bodyclose // not a response
 		Sender:    d.outgoing.record,
+		Routes:    d.requests.serve,
+		Requests: func(source string, e worker.Event) {
+			d.requests.observe(e)
+			d.timeline.observe(source, e)
+		},
 		Listen: func() net.Listener {
 			l := newPipeListener()
 			d.routes.Store(l)

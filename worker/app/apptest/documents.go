@@ -2,14 +2,13 @@ package apptest
 
 import (
 	"encoding/json"
-	"slices"
 
 	"github.com/orderworker/orderworker/internal/jsonmatch"
 	"github.com/orderworker/orderworker/testenv/history"
 )
 
 // ThenDocument asserts that a stored document matches want. If several partitions have the id,
-// include the partition key in want.
+// want must include the partition key.
 func (s *Service) ThenDocument(id, want string) {
 	d := s.deployment
 	d.t.Helper()
@@ -18,8 +17,8 @@ func (s *Service) ThenDocument(id, want string) {
 	if len(found) == 0 {
 		d.fatalf("want the document %q, but the container has only %q", id, all)
 	}
-	if !slices.ContainsFunc(found, func(got string) bool { return jsonmatch.Matches(got, want) }) {
-		d.fatalf("want the document %q to have %s, got %s", id, want, found)
+	if err := jsonmatch.Document(found, s.container().spec.PartitionKey, want); err != nil {
+		d.fatalf("the document %q: %v", id, err)
 	}
 }
 
@@ -37,9 +36,14 @@ func (s *Service) Document(id string, v any) {
 	d.t.Helper()
 
 	found, all := s.documents(id)
-	if len(found) != 1 {
-		d.fatalf("want one document %q, but the container has %q", id, all)
+	switch {
+	case len(found) == 0:
+		d.fatalf("want the document %q, but the container has only %q", id, all)
+	case len(found) > 1:
+		d.fatalf("want one document %q, but %d partitions have this id. Use ThenDocument with the partition key. "+
+			"The documents are %s", id, len(found), found)
 	}
+
 	if err := json.Unmarshal([]byte(found[0]), v); err != nil {
 		d.fatalf("decode the document %q: %v", id, err)
 	}
@@ -48,11 +52,14 @@ func (s *Service) Document(id string, v any) {
 // documents returns the bodies of the documents with an id, and the ids of all.
 func (s *Service) documents(id string) (found, all []string) {
 	s.deployment.t.Helper()
+	if id == "" {
+		s.deployment.fatalf("the document id is empty")
+	}
 
 	c := s.container()
 	for _, document := range s.Services.Account.Documents(c.database, c.spec.ID) {
 		if document.ID == id {
-			found = append(found, document.Body)
+			found = append(found, jsonmatch.Restored(document.Body))
 		}
 		if !history.IsManifest(document.ID) {
 			all = append(all, document.ID)

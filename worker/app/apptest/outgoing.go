@@ -2,6 +2,7 @@ package apptest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ import (
 func (s *Service) ThenSent(to, subject, want string) Message {
 	d := s.deployment
 	d.t.Helper()
+
+	d.requireDestination(to)
 
 	others := d.outgoing.unasserted()
 	i := slices.IndexFunc(others, func(m *sentMessage) bool {
@@ -45,7 +48,11 @@ func (s *Service) ThenNothingElseSent() {
 
 // Sent returns all that the program has sent to a destination, oldest first, including messages
 // that it has received itself. A message that was sent again under the same ID is listed once.
+// It ends the test if the program has no such destination.
 func (s *Service) Sent(to string) []Message {
+	s.deployment.t.Helper()
+	s.deployment.requireDestination(to)
+
 	var all []Message
 	for _, m := range s.deployment.outgoing.all() {
 		if strings.EqualFold(m.to, to) {
@@ -55,12 +62,53 @@ func (s *Service) Sent(to string) []Message {
 	return all
 }
 
+// ThenUnsent asserts that a committed message with the subject is still in the outbox, because its
+// send has failed. It covers all such messages.
+func (s *Service) ThenUnsent(to, subject string) {
+	d := s.deployment
+	d.t.Helper()
+	d.requireDestination(to)
+
+	unsent, found := d.outgoing.unsent(), false
+	for _, m := range unsent {
+		if strings.EqualFold(m.to, to) && m.Subject == subject {
+			m.asserted = true
+			found = true
+		}
+	}
+
+	if !found {
+		d.fatalf("want a failed send of %q to %s, got %s", subject, to, listSent(unsent))
+	}
+}
+
+// requireDestination ends the test if the program cannot send to a name.
+func (d *deployment) requireDestination(to string) {
+	d.t.Helper()
+
+	var names []string
+	for _, s := range d.sources {
+		names = append(names, s.values.Worker.Outbox.Destinations...)
+	}
+	for _, m := range slices.Concat(d.outgoing.all(), d.outgoing.unsent()) { // a restart may add one
+		names = append(names, m.to)
+	}
+
+	if !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, to) }) {
+		slices.Sort(names)
+		d.fatalf("%s has no destination %q. It has %q", d.program.Name, to, slices.Compact(names))
+	}
+}
+
 type sentMessage struct {
 	Message
 
 	to       string
-	asserted bool // used only by the test's goroutine
+	asserted bool  // used only by the test's goroutine
+	err      error // why the first send failed, if the message is unsent
 }
+
+func (m *sentMessage) key() [2]string { return [2]string{strings.ToLower(m.to), m.ID} }
 
 func (m *sentMessage) String() string {
 	text := fmt.Sprintf("%q to %s with %s", m.Subject, m.to, clip(m.Body))
@@ -82,12 +130,13 @@ func listSent(messages []*sentMessage) string {
 	return text.String()
 }
 
-// outgoing records the messages that the broker has accepted from the program.
+// outgoing records the messages that the program sends.
 type outgoing struct {
 	timeline *timeline
 
 	mu        sync.Mutex
-	messages  []*sentMessage         // guarded by mu
+	messages  []*sentMessage         // guarded by mu; accepted by the broker
+	failed    []*sentMessage         // guarded by mu; not accepted so far
 	known     map[[2]string]bool     // guarded by mu; destinations and IDs
 	connected map[*recorder]struct{} // guarded by mu
 }
@@ -102,12 +151,44 @@ func (o *outgoing) add(m *sentMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	key := [2]string{strings.ToLower(m.to), m.ID}
-	if !o.known[key] {
-		o.known[key] = true
+	same := func(other *sentMessage) bool { return other.key() == m.key() }
+	switch {
+	case o.known[m.key()]:
+	case m.err == nil:
+		o.known[m.key()] = true
 		o.messages = append(o.messages, m)
+		o.failed = slices.DeleteFunc(o.failed, same)
 		o.timeline.note("sent %v", m)
+	case !slices.ContainsFunc(o.failed, same):
+		o.failed = append(o.failed, m)
 	}
+}
+
+func (o *outgoing) unsent() []*sentMessage {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.failed)
+}
+
+// unexpected describes the unsent messages that no assertion has expected.
+func (o *outgoing) unexpected() (all []string) {
+	for _, m := range o.unsent() {
+		if !m.asserted {
+			all = append(all, fmt.Sprintf("%v is still unsent: %v\n  To expect it, call s.ThenUnsent(%q, %q). "+
+				"Advance lets the relay try again.", m, m.err, m.to, m.Subject))
+		}
+	}
+	return all
+}
+
+// withID returns the first sent message with an ID, or nil.
+func (o *outgoing) withID(id string) *sentMessage {
+	for _, m := range o.all() {
+		if m.ID == id {
+			return m
+		}
+	}
+	return nil
 }
 
 func (o *outgoing) all() []*sentMessage {
@@ -152,12 +233,13 @@ func (r *recorder) Send(ctx context.Context, to string, messages []*azservicebus
 	o.connected[r] = struct{}{}
 	o.mu.Unlock()
 
-	if err := r.Sender.Send(ctx, to, messages); err != nil {
+	err := r.Sender.Send(ctx, to, messages)
+	if err != nil && errors.Is(ctx.Err(), context.Canceled) { // the program is stopping
 		return err
 	}
 
 	for _, m := range messages {
-		o.add(&sentMessage{Message: messageOf(m), to: to})
+		o.add(&sentMessage{Message: messageOf(m), to: to, err: err})
 	}
-	return nil
+	return err
 }

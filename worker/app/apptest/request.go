@@ -24,10 +24,14 @@ type Response struct {
 
 	deployment *deployment
 	request    string
+	faults     []requestFault
+
+	statusExpected, panicExpected bool
 }
 
 // WhenRequest sends an HTTP request, such as "POST /orders", to the program's routes. Each header
-// has the form "Name: value". A body is application/json unless a header says otherwise.
+// has the form "Name: value". A body is application/json unless a header says otherwise. It
+// ends the test if no route has the method and path.
 func (s *Service) WhenRequest(request, body string, headers ...string) *Response {
 	d := s.deployment
 	d.t.Helper()
@@ -42,17 +46,33 @@ func (s *Service) WhenRequest(request, body string, headers ...string) *Response
 		d.fatalf("%v", err)
 	}
 
+	q := &d.requests
+	if err := q.checkRoute(r); err != nil {
+		d.fatalf("%s: %v", request, err)
+	}
+
+	q.unclaimed = append(q.unclaimed, q.take()...)
 	response, err := routes.do(r)
 	if err != nil {
-		d.fatalf("%s got no response: %v", request, err)
+		d.fatalf("%s got no response: %v%s", request, err, causes(q.take()))
 	}
+
+	d.timeline.note("%s: %d %s", request, response.Status, clip(response.Body))
+	d.waitUntilIdle()
 
 	response.deployment = d
 	response.request = request
-	d.timeline.note("%s: %d %s", request, response.Status, clip(response.Body))
-	d.waitUntilIdle()
+	response.faults = q.take()
+	if jsonmatch.Matches(response.Body, `{"status":500,"code":"Misconfigured"}`) && len(response.faults) == 0 {
+		response.faults = []requestFault{{text: misconfiguredAdvice}}
+	}
+
+	q.responses = append(q.responses, response)
 	return response
 }
+
+const misconfiguredAdvice = "a workerhttp route is invalid, as it is with an empty secret, and the handler around it " +
+	"hides its Validate method from the check at startup. Call that method in Setup."
 
 func newRequest(ctx context.Context, request, body string, headers []string) (*http.Request, error) {
 	method, path, _ := strings.Cut(request, " ")
@@ -85,13 +105,30 @@ func newRequest(ctx context.Context, request, body string, headers []string) (*h
 // ThenStatus asserts the status code.
 func (r *Response) ThenStatus(want int) *Response {
 	r.deployment.t.Helper()
-	return r.expect(r.Status == want, fmt.Sprint("status ", want))
+	r.expect(r.Status == want, fmt.Sprint("status ", want))
+	r.statusExpected = true
+	return r
 }
 
-// ThenHeader asserts the value of a header. An empty one asserts that it is absent.
+// ThenPanicked asserts that the request's handler panicked.
+func (r *Response) ThenPanicked() *Response {
+	r.deployment.t.Helper()
+	r.expect(hasPanic(r.faults), "a panic")
+	r.panicExpected = true
+	return r
+}
+
+// ThenHeader asserts the value of a header, or its values joined by ", ". An empty one asserts that
+// it is absent.
 func (r *Response) ThenHeader(name, want string) *Response {
 	r.deployment.t.Helper()
-	return r.expect(r.Header.Get(name) == want, fmt.Sprintf("the header %s: %q", name, want))
+	if name == "" || strings.ContainsAny(name, ": \t") {
+		r.deployment.fatalf("%q is not the name of a header. Pass the name and the value separately", name)
+	}
+
+	values := r.Header.Values(name)
+	ok := strings.Join(values, ", ") == want && (want != "" || len(values) == 0)
+	return r.expect(ok, fmt.Sprintf("the header %s: %q", name, want))
 }
 
 // ThenBody asserts that the body matches want. The newline that [http.Error] adds may be left out.
@@ -103,7 +140,8 @@ func (r *Response) ThenBody(want string) *Response {
 func (r *Response) expect(ok bool, want string) *Response {
 	r.deployment.t.Helper()
 	if !ok {
-		r.deployment.fatalf("%s: want %s, got %d %v\n%s", r.request, want, r.Status, r.Header, r.Body)
+		r.deployment.fatalf("%s: want %s, got %d %v\n%s%s",
+			r.request, want, r.Status, r.Header, r.Body, causes(r.faults))
 	}
 	return r
 }

@@ -2,12 +2,16 @@ package apptest
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/orderworker/orderworker/internal/jsonmatch"
 	"github.com/orderworker/orderworker/internal/textfmt"
+	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
+	"github.com/orderworker/orderworker/worker/reason"
 )
 
 // A Result is what has become of one message. It stays current: after [Service.Advance], a message
@@ -34,6 +38,8 @@ const (
 	stale        state = "stale"
 	ignored      state = "ignored"
 	deadLettered state = "dead-lettered"
+	// panicked is only acknowledged. The message is in one of the other states.
+	panicked state = "panicked"
 )
 
 // finalStates holds the state after each event that decides a message.
@@ -73,15 +79,29 @@ func (r *Result) ThenIgnored(code string) *Result {
 
 // ThenDeadLettered asserts that the message was dead-lettered for a reason: the code of a
 // [worker.Reject], or one from package reason.
-func (r *Result) ThenDeadLettered(reason string) *Result {
+func (r *Result) ThenDeadLettered(code string) *Result {
 	r.service.deployment.t.Helper()
-	return r.expect(deadLettered, reason)
+	return r.expect(deadLettered, code)
 }
 
 // ThenRetrying asserts that the message has failed and waits for another attempt.
 func (r *Result) ThenRetrying() *Result {
 	r.service.deployment.t.Helper()
 	return r.expect(retrying, "")
+}
+
+// ThenPanicked asserts that the handler has panicked on the message, whatever became of it later.
+func (r *Result) ThenPanicked() *Result {
+	d, s := r.service.deployment, r.service.source
+	d.t.Helper()
+
+	sequence, _ := r.sequence(s.history())
+	if s.panicOf(sequence) == "" {
+		d.fatalf("want %q to cause a panic, but it is %v", r.message.ID, r.status())
+	}
+
+	s.acknowledge(sequence, status{state: panicked})
+	return r
 }
 
 // ThenOutcome asserts that the [worker.Effects.Outcome] stored for the message's key matches want.
@@ -119,10 +139,23 @@ func (r *Result) expect(want state, code string) *Result {
 	d := r.service.deployment
 	d.t.Helper()
 
-	if got := r.status(); got.state != want || got.code != code {
+	got := r.status()
+	if got.state != want || got.code != code {
 		d.fatalf("want %q to be %v, but it is %v", r.message.ID, status{state: want, code: code}, got)
 	}
+
+	s := r.service.source
+	sequence, _ := r.sequence(s.history())
+	s.acknowledge(sequence, got)
 	return r
+}
+
+// acknowledge records that an assertion has expected a message's status.
+func (s *source) acknowledge(sequence int64, got status) {
+	s.acknowledged[acknowledgement{sequence, got.state}] = true
+	if got.state == deadLettered && got.code == reason.HandlerPanic {
+		s.acknowledged[acknowledgement{sequence, panicked}] = true
+	}
 }
 
 // A status is a state with the code of an ignored message or a dead letter, and an explanation.
@@ -143,25 +176,43 @@ func (s status) String() string {
 }
 
 func (r *Result) status() status {
-	s, broker := r.service.source, r.service.Services.Broker
-	events := s.history()
+	d, s := r.service.deployment, r.service.source
 
-	sequence, found := r.sequence(events)
-	if !found {
-		return status{state: notReceived, detail: "it may be scheduled, filtered, dropped by duplicate detection, " +
-			"or behind another message of its session. The program receives from " + s.values.Broker.Queue}
+	sequence, found := r.sequence(s.history())
+	if found {
+		s.noteDeadLetters(d.services.Broker)
+		return s.status(sequence)
 	}
 
-	// The broker also dead-letters by itself. The worker has started, so the queue exists.
-	dead, _ := broker.Messages(s.values.Broker.Queue + "/$DeadLetterQueue")
+	detail := "it may be scheduled, filtered, dropped by duplicate detection, or behind another message of its " +
+		"session. The program receives from " + s.values.Broker.Queue
+	if m := d.outgoing.withID(r.message.ID); m != nil && !s.receivesFrom(m.to) {
+		detail = fmt.Sprintf("it was sent to %s, and the selected source receives from %s. "+
+			"Set SERVICEBUS_QUEUE=%[1]s, or select another Source", m.to, s.values.Broker.Queue)
+	}
+	return status{state: notReceived, detail: detail}
+}
+
+func (s *source) receivesFrom(destination string) bool {
+	return strings.EqualFold(destination, s.values.Broker.SendsTo())
+}
+
+// noteDeadLetters reads the dead-letter queue, since the broker also dead-letters by itself.
+func (s *source) noteDeadLetters(broker *servicebus.Broker) {
+	dead, _ := broker.Messages(s.values.Broker.Queue + "/$DeadLetterQueue") // no queue, no dead letters
 	for _, m := range dead {
-		if m.Sequence == sequence {
-			return status{deadLettered, m.DeadLetterReason, m.DeadLetterErrorDescription}
-		}
+		s.dead[m.Sequence] = m
+	}
+}
+
+// status returns the status of a message that was received or dead-lettered.
+func (s *source) status(sequence int64) status {
+	if m, ok := s.dead[sequence]; ok {
+		return status{deadLettered, m.DeadLetterReason, m.DeadLetterErrorDescription}
 	}
 
 	got := status{state: retrying}
-	for _, e := range events {
+	for _, e := range s.history() {
 		switch state := finalStates[e.Kind]; {
 		case e.SequenceNumber != sequence:
 		case state == ignored, state == deadLettered:
@@ -173,14 +224,21 @@ func (r *Result) status() status {
 		}
 	}
 
-	if w := s.running(); w != nil && got.state == retrying {
-		for _, retry := range w.Retries() {
-			if retry.SequenceNumber == sequence {
-				got.detail = cmp.Or(got.detail, retry.Cause+": "+retry.Detail)
+	if retry, waits := s.retryOf(sequence); waits && got.state == retrying {
+		got.detail = cmp.Or(got.detail, retry.Cause+": "+retry.Detail)
+	}
+	return got
+}
+
+func (s *source) retryOf(sequence int64) (retry worker.Retry, waits bool) {
+	if w := s.running(); w != nil {
+		for _, r := range w.Retries() {
+			if r.SequenceNumber == sequence {
+				return r, true
 			}
 		}
 	}
-	return got
+	return worker.Retry{}, false
 }
 
 // sequence returns the sequence number under which the message was first received. The number from

@@ -19,6 +19,7 @@ import (
 // A step (When, WhenMessage, WhenRequest, Advance, Run or Restart) returns when the program is
 // idle: each message is settled, scheduled, or waiting for a retry. A Then method ends the test on
 // a mismatch. A wanted JSON object matches if the actual one has its top-level members.
+// Numbers are compared exactly, by value.
 type Service struct {
 	// Services holds the emulators, their injected faults and their request history.
 	Services *testenv.Env
@@ -37,6 +38,9 @@ type Service struct {
 //   - The container is partitioned on /pk. The levels of a hierarchical key are named after their
 //     sources, such as /tenantId for body:/tenantId, or else /pk1, /pk2 and /pk3.
 //   - A PostgreSQL program needs the setting from pgtest.Setting. Its schema is migrated.
+//
+// When f returns, the test fails for each failure that no assertion has expected: a dead letter, a
+// panic, a message that is still retrying or unsent, or a response with a status of 500 or more.
 //
 // f runs in a [testing/synctest] bubble, so it cannot call t.Run or t.Parallel, and goroutines that
 // Setup starts must end with its context. To fake an HTTP dependency, use [Server].
@@ -70,6 +74,7 @@ func TestWith(
 		d.start()
 
 		f(t, &Service{Services: d.services, deployment: d, source: d.sources[0]})
+		d.verify()
 	})
 }
 
@@ -81,7 +86,11 @@ func (s *Service) Source(name string) *Service {
 
 	source := d.sourceNamed(name)
 	if source == nil {
-		d.fatalf("%s has no source %q", d.program.Name, name)
+		var names []string
+		for _, other := range d.sources {
+			names = append(names, other.name)
+		}
+		d.fatalf("%s has no source %q. It has %q", d.program.Name, name, names)
 	}
 	return &Service{Services: s.Services, deployment: d, source: source}
 }
@@ -152,6 +161,10 @@ func (s *Service) Run(args ...string) string {
 
 	if s.source.name != "" {
 		args = slices.Concat([]string{"--source=" + s.source.name}, args)
+	}
+
+	for _, source := range d.sources {
+		source.noteDeadLetters(d.services.Broker) // before the command removes any
 	}
 
 	output := d.command(d.harness(), args...)

@@ -67,6 +67,16 @@ func counter(ctx context.Context, m worker.Message, c command) (worker.Effects, 
 		return worker.Effects{}, worker.Reject("SoldOut", errors.New("no seat is left"))
 	case "Fail":
 		return worker.Effects{}, errors.New("the printer is on fire")
+	case "Panic":
+		panic("out of paper")
+	case "Empty":
+		return worker.Effects{}, nil
+	case "Big":
+		count.Value["big"] = int64(1<<53 + 1)
+		effects = worker.Apply(count.Save()).Send(worker.JSONMessage("mail", "Big", count.Value))
+		effects.Outcome = []byte(`{"big":9007199254740993}`)
+	case "Forward":
+		return effects.Send(worker.JSONMessage("tickets", c.Wait, command{Store: c.Store})), nil
 	}
 	return effects, nil
 }
@@ -192,7 +202,7 @@ func TestService_SurvivesOutages(t *testing.T) {
 		s.Services.Faults.Clear()
 		s.Advance(day)
 		s.ThenSent("mail", "Promised", `{}`)
-		s.ThenDocument("count", `{"Reminder":1}`)
+		s.ThenDocument("count", `{"pk":"b","Reminder":1}`)
 	})
 }
 
@@ -236,7 +246,6 @@ func TestService_ServesRoutesAndKeepsSetup(t *testing.T) {
 			ThenStatus(200).ThenHeader("Location", "b").ThenBody(`{"greeting":"hello"}`)
 		s.ThenDocument("count", `{"Add":1}`)
 		s.WhenRequest("POST /stores/b", berlin).ThenStatus(400).ThenBody("refused")
-		s.WhenRequest("GET /other", "").ThenStatus(404)
 
 		s.Advance(365*day + time.Hour)
 		require.EqualValues(t, 1, setups.Load())
@@ -436,6 +445,8 @@ func TestService_FailuresSayWhatHappened(t *testing.T) {
 		}
 
 		require.Regexp(t, `(?s)receives from tickets.*m1 dead_lettered SoldOut.*m2 retried.*on fire`, s.deployment.report())
+		s.ThenDeadLettered("SoldOut")
+		s.Result(Message{ID: "m2"}).ThenRetrying()
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/harness"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
@@ -16,6 +17,10 @@ type source struct {
 	values    settings.Values
 	container *container // nil for PostgreSQL
 
+	// These are used only by the test's goroutine.
+	dead         map[int64]servicebus.Snapshot // also those that a command has removed
+	acknowledged map[acknowledgement]bool
+
 	mu      sync.Mutex
 	opened  harness.Source  // the test reads it only while the program is idle
 	worker  *worker.Worker  // guarded by mu; nil unless it runs
@@ -23,6 +28,15 @@ type source struct {
 	resumed chan struct{}   // guarded by mu; nil unless the source is paused
 	events  []worker.Event  // guarded by mu; only those about messages
 	stopped map[string]bool // guarded by mu; sessions that wait for an operator
+}
+
+func newSource(v settings.Values) *source {
+	return &source{
+		name:         v.Source,
+		values:       v,
+		dead:         map[int64]servicebus.Snapshot{},
+		acknowledged: map[acknowledgement]bool{},
+	}
 }
 
 // work runs workers until ctx ends or one fails: the first, and another after each pause.

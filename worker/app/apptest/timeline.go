@@ -49,7 +49,7 @@ func (l *timeline) note(format string, args ...any) {
 // routineEvents tell a reader nothing that the other events do not.
 var routineEvents = []worker.EventKind{
 	worker.EventReceived, worker.EventFinished, worker.EventSent, worker.EventStarted, worker.EventStopped,
-	worker.EventReady, worker.EventRetriesWaiting,
+	worker.EventReady, worker.EventRetriesWaiting, worker.EventRequestCommitted, worker.EventRequestRead,
 }
 
 func (l *timeline) observe(source string, e worker.Event) {
@@ -63,27 +63,51 @@ func (l *timeline) observe(source string, e worker.Event) {
 	l.note("%s", strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), " "))
 }
 
-// Write takes one line of the program's log. Lines about events are left to [timeline.observe].
+// Write takes one line of the program's log. Those about the worker's events are left to
+// [timeline.observe].
 func (l *timeline) Write(line []byte) (int, error) {
 	var members map[string]any
-	if json.Unmarshal(line, &members) != nil || members["event"] == nil {
+	if json.Unmarshal(line, &members) != nil || members["event"] == nil || members["queue"] == nil {
 		l.note("%s", bytes.TrimSpace(line))
 	}
 	return len(line), nil
 }
 
-// report says where the program receives, and what it did last.
+// report says what may have made a test fail, and what the program did last.
 func (d *deployment) report() string {
 	var queues []string
 	for _, s := range d.sources {
 		queues = append(queues, s.values.Broker.Queue)
 	}
 
+	parts := []string{fmt.Sprintf("%s receives from %s, as SERVICEBUS_QUEUE or SERVICEBUS_TOPIC says.",
+		d.program.Name, strings.Join(queues, " and "))}
+	parts = append(parts, d.strayTimeouts()...)
+	if text := d.unexpected(); text != "" && !d.verified {
+		parts = append(parts, "So far, "+text)
+	}
+
 	l := d.timeline
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return fmt.Sprintf("%s receives from %s, as SERVICEBUS_QUEUE or SERVICEBUS_TOPIC says. Its latest events:\n%s",
-		d.program.Name, strings.Join(queues, " and "), strings.Join(l.lines, "\n"))
+	return strings.Join(slices.Concat(parts, []string{"Its latest events:"}, l.lines), "\n")
+}
+
+// strayTimeouts describes the first scheduled message to each destination that the program does not
+// receive from. That is no failure in itself, since the message may be meant for another service.
+func (d *deployment) strayTimeouts() (all []string) {
+	seen := map[string]bool{}
+	for _, m := range d.outgoing.all() {
+		returns := slices.ContainsFunc(d.sources, func(s *source) bool { return s.receivesFrom(m.to) })
+		if returns || m.ScheduledAt.IsZero() || seen[m.to] {
+			continue
+		}
+
+		seen[m.to] = true
+		all = append(all, fmt.Sprintf("It does not receive from %s, so it never gets its message %v. "+
+			"If that is a timeout, set SERVICEBUS_QUEUE=%[1]s or send it to the program's queue.", m.to, m))
+	}
+	return all
 }
 
 func clip(text string) string { return textfmt.Clip(strings.TrimSpace(text), maxText) }

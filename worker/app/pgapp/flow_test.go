@@ -76,6 +76,7 @@ func TestGet_FollowsFlowAcrossSourcesInEachStore(t *testing.T) {
 func followsBooking(t *testing.T, s *apptest.Service) {
 	s.Advance(2 * time.Second) // the sources learn of each other
 	s.WhenMessage(apptest.Message{ID: "b1", SessionID: "east", Body: `{}`})
+	s.Source("payments").ThenDeadLettered("CardDeclined")
 
 	get := func(args ...string) deadletter.Flow {
 		var output struct{ Flow deadletter.Flow }

@@ -5,6 +5,7 @@ package harness
 import (
 	"context"
 	"net"
+	"net/http"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 
@@ -24,6 +25,10 @@ type Harness struct {
 	Transport policy.Transporter
 	// Listen returns the listener for the program's routes.
 	Listen func() net.Listener
+	// Routes wraps the program's routes, which have the patterns.
+	Routes func(mux *http.ServeMux, patterns []string) http.Handler
+	// Requests gets the events of each source's committer.
+	Requests func(source string, e worker.Event)
 	// Sender wraps each sender of outgoing messages.
 	Sender func(worker.Sender) worker.Sender
 	// Work replaces the Run method of a source's worker.

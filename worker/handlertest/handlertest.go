@@ -7,7 +7,6 @@
 package handlertest
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -26,9 +25,6 @@ type Scenario struct {
 	t        workertest.TB
 	services *testenv.Env
 	pipeline *worker.Pipeline
-
-	partitionKey []string
-	destinations []string
 }
 
 // New returns a scenario that ends with the test. Set c.Admission and c.Outbox.Destinations as in
@@ -38,7 +34,7 @@ func New(t workertest.TB, c worker.Config, h worker.Handler, adjust ...func(*tes
 
 	var paths []string
 	notePaths := func(o *testenv.Options) {
-		paths = []string{cmp.Or(o.PartitionKey, "/pk")}
+		paths = []string{o.PartitionKey}
 		if o.ContainerSpec != nil {
 			paths = o.ContainerSpec.PartitionKey
 		}
@@ -60,13 +56,7 @@ func New(t workertest.TB, c worker.Config, h worker.Handler, adjust ...func(*tes
 	pipeline, err := worker.NewPipeline(c, store, h)
 	must(t, err)
 
-	return &Scenario{
-		t:            t,
-		services:     env.Services,
-		pipeline:     pipeline,
-		partitionKey: paths,
-		destinations: c.Outbox.Destinations,
-	}
+	return &Scenario{t: t, services: env.Services, pipeline: pipeline}
 }
 
 // Given stores JSON documents, each with its id and partition key.

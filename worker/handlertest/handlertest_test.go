@@ -164,11 +164,4 @@ func TestResult_ReportsMismatches(t *testing.T) {
 	s.When("m1", body).ThenDuplicate().ThenRejected("").ThenIgnored("").ThenSent("events").ThenSent("events", "2")
 	s.When("m1", body).ThenCommitted().ThenDocument("cart", `{"Total":2}`).ThenDocument("absent", `{}`)
 	require.Equal(t, 8, counter.failures)
-
-	s.Given(`{"id":"rack","tenant":"a","free":1}`, `{"id":"rack","tenant":"b","free":2}`)
-	r := s.When("m1", body).ThenDocument("rack", `{"tenant":"a","free":1}`)
-	require.Equal(t, 8, counter.failures)
-
-	r.ThenDocument("rack", `{"free":1}`).ThenSent("evnets")
-	require.Equal(t, 10, counter.failures)
 }

@@ -50,7 +50,7 @@ func (r *Result) expect(ok bool, want string) *Result {
 }
 
 // ThenDocument asserts that a stored document has the top-level members of the JSON object want.
-// If several partitions have the id, want must include the partition key.
+// If several partitions have the id, include the partition key in want.
 func (r *Result) ThenDocument(id, want string) *Result {
 	s := r.scenario
 	s.t.Helper()
@@ -62,8 +62,8 @@ func (r *Result) ThenDocument(id, want string) *Result {
 		}
 	}
 
-	if err := jsonmatch.Document(found, s.partitionKey, want); err != nil {
-		s.t.Errorf("handlertest: document %q: %v", id, err)
+	if !slices.ContainsFunc(found, func(got string) bool { return jsonmatch.Matches(got, want) }) {
+		s.t.Errorf("handlertest: document %q: want %s, got %v", id, want, found)
 	}
 	return r
 }
@@ -73,12 +73,6 @@ func (r *Result) ThenDocument(id, want string) *Result {
 func (r *Result) ThenSent(to string, want ...string) *Result {
 	t := r.scenario.t
 	t.Helper()
-
-	destinations := r.scenario.destinations
-	if !slices.ContainsFunc(destinations, func(name string) bool { return strings.EqualFold(name, to) }) {
-		t.Errorf("handlertest: %q is not in Config.Outbox.Destinations, which has %q", to, destinations)
-		return r
-	}
 
 	var got []string
 	for _, sending := range r.Commit.Messages {

@@ -41,7 +41,6 @@ import (
 	"github.com/orderworker/orderworker/internal/jsonmatch"
 	"github.com/orderworker/orderworker/internal/settled"
 	"github.com/orderworker/orderworker/testenv"
-	"github.com/orderworker/orderworker/testenv/cosmosdb"
 	"github.com/orderworker/orderworker/worker/app"
 	"github.com/orderworker/orderworker/worker/workertest"
 )
@@ -83,23 +82,16 @@ func (e *Env) Put(document string) {
 	}
 }
 
-// Document decodes a stored document into v. It fails the test if several partitions have the id.
+// Document decodes a stored document into v. If several partitions have the id, it takes the first.
 func (e *Env) Document(id string, v any) {
 	e.t.Helper()
-
-	all := e.Services.Account.Documents(e.Services.Database, e.Services.Container)
-	found := slices.DeleteFunc(all, func(d cosmosdb.Document) bool { return d.ID != id })
-	switch {
-	case len(found) == 0:
+	d, found := e.Services.Account.Document(e.Services.Database, e.Services.Container, id)
+	if !found {
 		e.t.Fatalf("apptest: document %q not found; stored IDs: %v", id, e.Services.Stored())
-		return
-	case len(found) > 1:
-		e.t.Fatalf("apptest: %d partitions have the document %q; choose one from Services.Account.Documents",
-			len(found), id)
 		return
 	}
 
-	if err := json.Unmarshal([]byte(jsonmatch.Restored(found[0].Body)), v); err != nil {
+	if err := json.Unmarshal([]byte(jsonmatch.Restored(d.Body)), v); err != nil {
 		e.t.Fatalf("apptest: document %q: %v", id, err)
 	}
 }

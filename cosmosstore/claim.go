@@ -19,13 +19,14 @@ const leaseMargin = 5 * time.Second
 
 // claimMember is a stored claim. Its lease starts at the document's _ts.
 type claimMember struct {
-	Number       int          `json:"number"`
-	LeaseSeconds int64        `json:"leaseSeconds"`
-	Released     bool         `json:"released,omitempty"`
-	DeadLettered bool         `json:"deadLettered,omitempty"`
-	OnceOnly     bool         `json:"onceOnly,omitempty"`
-	Steps        []stepMember `json:"steps,omitempty"`
-	Origin       originMember `json:"origin,omitzero"`
+	Number       int             `json:"number"`
+	LeaseSeconds int64           `json:"leaseSeconds"`
+	Released     bool            `json:"released,omitempty"`
+	DeadLettered bool            `json:"deadLettered,omitempty"`
+	Awaiting     worker.Awaiting `json:"awaiting,omitempty"`
+	OnceOnly     bool            `json:"onceOnly,omitempty"`
+	Steps        []stepMember    `json:"steps,omitempty"`
+	Origin       originMember    `json:"origin,omitzero"`
 }
 
 // originMember is an [admission.Origin].
@@ -74,6 +75,7 @@ func (d document) claim(request map[string]json.RawMessage, now time.Time) *work
 		Lease:        time.Duration(m.LeaseSeconds) * time.Second,
 		Released:     m.Released,
 		DeadLettered: m.DeadLettered,
+		Awaiting:     m.Awaiting,
 		OnceOnly:     m.OnceOnly,
 		Origin:       admission.Origin(m.Origin),
 		ETag:         d.etag(),
@@ -118,7 +120,7 @@ func (k *committer) isStored(r *worker.Record) bool {
 	c := k.commit.Claim
 	fresh := c.Lease == 0 || !r.Claim.Over && time.Since(r.Claim.Since) < c.Lease/3
 	return fresh && r.Claim.Released == c.Released && r.Claim.Lease == c.Lease &&
-		r.Claim.DeadLettered == c.DeadLettered && r.Claim.OnceOnly == c.OnceOnly &&
+		r.Claim.DeadLettered == c.DeadLettered && r.Claim.OnceOnly == c.OnceOnly && r.Claim.Awaiting == c.Awaiting &&
 		slices.Equal(encodeSteps(r.Steps), encodeSteps(k.commit.Steps))
 }
 

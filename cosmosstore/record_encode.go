@@ -88,6 +88,7 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 			LeaseSeconds: int64(c.Claim.Lease / time.Second),
 			Released:     c.Claim.Released,
 			DeadLettered: c.Claim.DeadLettered,
+			Awaiting:     c.Claim.Awaiting,
 			OnceOnly:     c.Claim.OnceOnly,
 			Steps:        encodeSteps(c.Steps),
 			Origin:       originMember(c.Claim.Origin),

@@ -43,10 +43,11 @@ type storedRecord struct {
 
 // A storedClaim is the lease of a record in progress. It begins when the row is written.
 type storedClaim struct {
-	Number       int   `json:"number"`
-	LeaseSeconds int64 `json:"leaseSeconds"`
-	DeadLettered bool  `json:"deadLettered,omitempty"`
-	OnceOnly     bool  `json:"onceOnly,omitempty"`
+	Number       int             `json:"number"`
+	LeaseSeconds int64           `json:"leaseSeconds"`
+	DeadLettered bool            `json:"deadLettered,omitempty"`
+	Awaiting     worker.Awaiting `json:"awaiting,omitempty"`
+	OnceOnly     bool            `json:"onceOnly,omitempty"`
 }
 
 // A storedStep holds its result as JSON in a string, which keeps the exact bytes.
@@ -98,6 +99,7 @@ func (s *Store) claimedRow(c worker.Commit, claim worker.ClaimRecord, version st
 		Number:       claim.Number,
 		LeaseSeconds: int64(claim.Lease / time.Second),
 		DeadLettered: claim.DeadLettered,
+		Awaiting:     claim.Awaiting,
 		OnceOnly:     claim.OnceOnly,
 	}
 
@@ -241,6 +243,7 @@ func scanRecord(id string, row pgx.Row) (*worker.Record, error) {
 		Lease:        lease,
 		Released:     released,
 		DeadLettered: stored.Claim.DeadLettered,
+		Awaiting:     stored.Claim.Awaiting,
 		OnceOnly:     stored.Claim.OnceOnly,
 		ETag:         *version,
 		Since:        written.UTC(),

@@ -141,6 +141,9 @@ type ClaimRecord struct {
 	// DeadLettered is true if the message was dead-lettered with this claim in doubt. [TakeOver]
 	// then does not apply to its duplicates.
 	DeadLettered bool
+	// Awaiting says who is expected to continue the claim. In a store that does not keep it, operators
+	// are shown every request with a completed step and no recent attempt.
+	Awaiting Awaiting
 	// OnceOnly is true if the record's steps account for every external call, even if it has none.
 	OnceOnly bool
 	// Origin is set if a migration has moved the claim. In a store that does not keep it, a claim in

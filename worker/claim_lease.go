@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -138,6 +139,8 @@ type ending struct {
 	deadLettered bool
 	// final is true if no retry follows.
 	final bool
+	// awaiting replaces [ClaimRecord.Awaiting], unless it is empty.
+	awaiting Awaiting
 }
 
 // end expires the claim, so the next attempt need not wait for the lease. It is released, and then
@@ -151,6 +154,7 @@ func (l *lease) end(ctx context.Context, how ending) error {
 	l.claim.DeadLettered = how.deadLettered && state.InDoubt
 	l.claim.Released = how.committed || state.Empty()
 	l.claim.Final = how.final
+	l.claim.Awaiting = cmp.Or(how.awaiting, l.claim.Awaiting)
 	l.mu.Unlock()
 
 	_, err := l.save(ctx)

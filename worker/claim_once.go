@@ -97,6 +97,7 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 	}
 
 	result, err := u.step(ctx, name, func() (any, error) { return fn(oncestep.With(ctx, name)) })
+	u.steps.latest.Store(err == nil)
 	if err != nil {
 		return value, err
 	}
@@ -117,7 +118,8 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 // Call it where a handler returns without reaching a step, to compensate for the call of an earlier
 // run. If it is unknown whether that call took effect, the error leaves the claim in doubt.
 func OnceResult[T any](ctx context.Context, m Message, name string) (value T, done bool, err error) {
-	ledger := runOf(ctx, m).ledger()
+	u := runOf(ctx, m)
+	ledger := u.ledger()
 	if ledger == nil || name == "" {
 		return value, false, nil
 	}
@@ -130,6 +132,7 @@ func OnceResult[T any](ctx context.Context, m Message, name string) (value T, do
 		return value, false, stepInDoubt(name)
 	}
 
+	u.steps.consulted.Store(true)
 	value, err = decodeResult[T](ledger, name, step.Result)
 	return value, err == nil, err
 }
@@ -202,6 +205,7 @@ func (u *run) step(ctx context.Context, name string, fn func() (any, error)) ([]
 	}
 
 	l.ledger.Finish(name, result)
+	u.steps.called.Store(true)
 	_, _ = l.save(ctx) // on failure, the next renewal or the release records it
 	return result, nil
 }

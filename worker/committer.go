@@ -124,7 +124,8 @@ func (c *Committer) Close() { c.stop() }
 //
 // The error is [ErrKeyReused], [ErrRequestInProgress], [ErrRequestInDoubt], a [*reason.Refusal] for
 // an invalid request, a [*RejectError] from the handler, or a [*FailedError]. After any other error
-// the request may or may not be committed, and the caller should retry with the same key.
+// the request may or may not be committed, and the caller should retry with the same key. With
+// claims, also test the error for [ErrUncommittedCall].
 func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Response, error) {
 	if err := request.check(h); err != nil {
 		return Response{}, err
@@ -160,8 +161,8 @@ func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Res
 		c.observers.observe(Event{Kind: EventUnrecorded, DocumentID: t.commit.DocumentID, Err: err})
 	}
 
-	response, err := t.responseOf(&t.result)
-	report(&t.result, requestEvent(response, err))
+	response, res, err := t.conclude()
+	report(res, requestEvent(response, err))
 	return response, err
 }
 

@@ -59,6 +59,10 @@ func (c *Committer) begin(ctx context.Context, t *transaction) (context.Context,
 
 // requestEvent returns the kind of event for what a request returns.
 func requestEvent(r Response, err error) EventKind {
+	if errors.Is(err, ErrUncommittedCall) {
+		return EventRequestFailed
+	}
+
 	declined := []error{ErrKeyReused, ErrRequestInProgress}
 	if _, final := errors.AsType[*FailedError](err); final {
 		declined = []error{ErrConditionFailed, ErrNotFound, ErrInvalidValue}

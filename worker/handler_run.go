@@ -25,6 +25,7 @@ type run struct {
 	insideUnclaimed atomic.Int32
 	// reconciled holds the steps as far as they are known, while a reconciler is asked.
 	reconciled atomic.Pointer[steps.Ledger]
+	steps      stepUse
 	// inherited holds documents as the previous run in this partition committed them.
 	inherited []Read
 	// pending holds documents as the group that invited this run would commit them.

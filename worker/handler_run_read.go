@@ -15,6 +15,7 @@ import (
 // costs a write, which appears in the change feed.
 func ReadUnprotected(ctx context.Context, m Message, id string) (State, error) {
 	if u := runOf(ctx, m); u != nil {
+		u.steps.latest.Store(false)
 		return u.fetch(ctx, id)
 	}
 	return m.Read(ctx, id)
@@ -24,6 +25,7 @@ func ReadUnprotected(ctx context.Context, m Message, id string) (State, error) {
 func (u *run) Read(ctx context.Context, id string) (State, error) {
 	u.pipeline.turns.NoteReader()
 	u.keepTurn()
+	u.steps.latest.Store(false)
 
 	var err error
 	state, ok := u.inherit(id)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"github.com/orderworker/orderworker/internal/correction"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/identity"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
@@ -122,6 +123,7 @@ func (p *Pipeline) Process(ctx context.Context, m *azservicebus.ReceivedMessage)
 	}
 
 	t.deadLettered = m.DeadLetterReason != nil
+	t.unqueued = correction.In(ctx)
 	return t.process(ctx)
 }
 

@@ -77,12 +77,18 @@ func (t *transaction) resolve(
 		return t.resumeSteps(ctx, m, preview, cmp.Or(step, expired.PendingStep()), outcome)
 	}
 
+	return t.export(t.commitOutcome(ctx, expired, outcome))
+}
+
+// commitOutcome completes an expired claim with an outcome alone.
+func (t *transaction) commitOutcome(ctx context.Context, expired *Record, outcome []byte) *result {
 	t.beginRun(nil)
 	if res := t.accept(ctx, Effects{Outcome: outcome, resolved: true}); res != nil {
-		return t.export(res)
+		return res
 	}
+
 	t.replaceClaim(expired)
-	return t.export(t.write(ctx))
+	return t.write(ctx)
 }
 
 // contradicts reports whether a finding disagrees with a claim whose steps all have results. The
@@ -146,6 +152,9 @@ func (t *transaction) resumeSteps(
 // rewriteClaim replaces the steps of an expired claim, and releases it if there are none.
 func (t *transaction) rewriteClaim(ctx context.Context, expired *ClaimRecord, recorded []steps.Step) *result {
 	claim := ClaimRecord{Number: expired.Number, Origin: expired.Origin, ETag: expired.ETag, Released: len(recorded) == 0}
+	if expired.Awaiting != AwaitingQueue { // after a finding, a retry can go on
+		claim.Awaiting = AwaitingCaller
+	}
 	return t.storeExpired(ctx, claim, steps.History{Steps: recorded})
 }
 

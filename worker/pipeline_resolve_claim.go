@@ -30,9 +30,46 @@ func (p *Pipeline) ResolveClaim(ctx context.Context, claim Record, step string, 
 	if refusal != nil {
 		return refusal
 	}
+	if !claim.InDoubt() {
+		return reason.Refuse(reason.InvalidEffects, "No call is in doubt, so another attempt can continue. Nothing "+
+			"was changed. To end the claim without one, close it (claims close).")
+	}
 
 	preview := t.export(&result{judgement: ClaimExpired, outcome: Outcome{Existing: &claim}})
-	switch r := t.resolve(ctx, nil, preview, step, done, outcome); {
+	return findingError(claim, t.resolve(ctx, nil, preview, step, done, outcome))
+}
+
+// CloseClaim ends a claim whose attempt has ended without a commit and with no call in doubt. claim
+// and the errors are as for [Pipeline.ResolveClaim], and the handler does not run.
+//
+// If finished is true, the record is committed with its steps, the outcome and no documents, so that
+// the next attempt is a duplicate. Otherwise the operator has reversed the calls: the claim is
+// released, and the next attempt makes them again.
+func (p *Pipeline) CloseClaim(ctx context.Context, claim Record, finished bool, outcome []byte) error {
+	if err := p.manifest.verify(ctx); err != nil {
+		return err
+	}
+
+	t, refusal := p.transactionOf(claim)
+	if refusal != nil {
+		return refusal
+	}
+	if claim.InDoubt() {
+		return reason.Refuse(reason.InvalidEffects,
+			"A call is in doubt. Resolve it first (claims resolve). Nothing was changed.")
+	}
+
+	t.lookedUp()
+	t.inheritClaim()
+	if finished {
+		return findingError(claim, t.export(t.commitOutcome(ctx, &claim, outcome)))
+	}
+	return findingError(claim, t.export(t.rewriteClaim(ctx, claim.Claim, nil)))
+}
+
+// findingError returns why an operator's finding about a claim was not stored, or nil.
+func findingError(claim Record, r Result) error {
+	switch {
 	case r.Cause == CauseInvalidEffects:
 		return &reason.Refusal{Reason: r.Reason, Detail: r.Detail}
 	case r.Cause == 0, r.Judgement == Created, r.Judgement == Own:
@@ -46,7 +83,7 @@ func (p *Pipeline) ResolveClaim(ctx context.Context, claim Record, step string, 
 	}
 }
 
-// transactionOf returns a transaction that writes what the attempt of a claim in doubt would have.
+// transactionOf returns a transaction that writes what the attempt of an ended claim would have.
 func (p *Pipeline) transactionOf(claim Record) (*transaction, *reason.Refusal) {
 	key, readable := keytext.Parse(claim.Key)
 	switch {
@@ -61,9 +98,6 @@ func (p *Pipeline) transactionOf(claim Record) (*transaction, *reason.Refusal) {
 	case !claim.Claim.Over:
 		return nil, reason.Refuse(reason.InvalidEffects,
 			"Attempt %d is in progress. Wait until it has ended or its lease has expired.", claim.Claim.Number)
-	case !claim.InDoubt():
-		return nil, reason.Refuse(reason.InvalidEffects,
-			"No call is in doubt, so the next attempt continues by itself. Nothing was changed.")
 	}
 
 	return &transaction{

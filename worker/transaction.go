@@ -42,6 +42,9 @@ type transaction struct {
 	inheritsClaim bool
 	// deadLettered is true if the message is in the dead-letter queue or about to be moved there.
 	deadLettered bool
+	// unqueued is true for a request or a correction, which no queue retries or dead-letters.
+	unqueued bool
+	calls    knownCalls
 	// recheck is true if the next pass must find out whether another delivery has committed.
 	recheck bool
 
@@ -86,6 +89,7 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 		pipeline:  p,
 		handler:   h,
 		admitted:  true,
+		unqueued:  isRequest(m),
 		message:   message,
 		home:      earlierLocation{key: message.Key, partition: message.Partition},
 		earlier:   p.manifest.earlierLocations(m),

@@ -50,10 +50,11 @@ func (t *transaction) claim(ctx context.Context, g consumer.Gate) *result {
 // claimAfter returns the claim that follows earlier, which is zero for the first.
 func (t *transaction) claimAfter(earlier ClaimRecord) ClaimRecord {
 	return ClaimRecord{
-		Number: earlier.Number + 1,
-		Lease:  t.pipeline.config.Claim.Lease,
-		Origin: earlier.Origin,
-		ETag:   earlier.ETag,
+		Number:   earlier.Number + 1,
+		Lease:    t.pipeline.config.Claim.Lease,
+		Origin:   earlier.Origin,
+		ETag:     earlier.ETag,
+		Awaiting: t.awaiting(nil),
 	}
 }
 
@@ -77,6 +78,7 @@ func (t *transaction) acquire(ctx context.Context) *result {
 
 // takeOver is [transaction.claim] after the judgement that another attempt's claim has expired.
 func (t *transaction) takeOver(ctx context.Context, g consumer.Gate, judged *result) *result {
+	t.inheritCalls(judged.outcome.Existing)
 	history, res := t.reconcile(ctx, judged)
 	if res != nil || t.stage.prepared() {
 		return res
@@ -194,6 +196,7 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 	}
 
 	res = t.checkSkipped(res)
+	t.noteCalls(res)
 	if res == nil {
 		t.run.keepTurn()
 		if len(t.commit.Reads) > 0 && !t.run.replayable() { // losing a race would leave it in doubt
@@ -355,6 +358,7 @@ func (t *transaction) ending(res *result) ending {
 		committed:    committed,
 		deadLettered: t.deadLettered && !declined && !committed,
 		final:        committed || res.is(CauseIgnored) || res.is(CauseRejected),
+		awaiting:     t.awaiting(res),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/correction"
 	"github.com/orderworker/orderworker/internal/deadletter/placement"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -219,6 +220,10 @@ func (a *attempt) effect(ctx context.Context) bool {
 
 // reprocess runs the worker's pipeline on a message.
 func (a *attempt) reprocess(ctx context.Context, l *DeadLetter) bool {
+	if a.step.Action == Edit || a.Command.Origin != "" {
+		ctx = correction.With(ctx)
+	}
+
 	result := a.pipeline.Process(context.WithoutCancel(ctx), l.Received())
 	a.entry.HandlerRejected = result.Cause == worker.CauseRejected
 	a.mayLand = result.Cause == worker.CauseUncertain || result.Cause == worker.CauseMisconfigured

@@ -28,7 +28,7 @@ type ClaimScanner interface {
 	ScanClaims(ctx context.Context) iter.Seq2[worker.Record, error]
 }
 
-// Claims lets an operator find and resolve claims in the store, whether or not they have a dead
+// Claims lets an operator find, resolve and close claims in the store, whether or not they have a dead
 // letter. Those of requests and corrections have none.
 type Claims struct {
 	// Reviewer journals the actions.
@@ -39,6 +39,8 @@ type Claims struct {
 	}
 	// Apply stores a finding, as [worker.Pipeline.ResolveClaim] does.
 	Apply func(ctx context.Context, claim worker.Record, step string, done bool, outcome []byte) error
+	// End closes a claim, as [worker.Pipeline.CloseClaim] does.
+	End func(ctx context.Context, claim worker.Record, finished bool, outcome []byte) error
 	// Partition, if set, converts user input to a partition key value.
 	Partition func(value string) (string, error)
 	// FormerConsumers are the source's consumer names before migrations.
@@ -88,11 +90,21 @@ func claimOf(r worker.Record) Claim {
 	return Claim{Record: r, Key: key}
 }
 
-// List returns the limit oldest claims in doubt. With an error, the result is incomplete.
+// List returns the limit oldest claims that are in doubt or unfinished. With an error, the result is
+// incomplete.
 func (c Claims) List(ctx context.Context, limit int) ([]Claim, error) {
+	return c.list(ctx, limit, func(claim Claim) bool { return claim.Resolvable() || claim.Unfinished() })
+}
+
+// ListAll is [Claims.List] for every claim whose attempt has ended.
+func (c Claims) ListAll(ctx context.Context, limit int) ([]Claim, error) {
+	return c.list(ctx, limit, func(claim Claim) bool { return claim.Resolvable() || claim.Closable() })
+}
+
+func (c Claims) list(ctx context.Context, limit int, wanted func(Claim) bool) ([]Claim, error) {
 	var oldest []Claim
 	err := c.scan(ctx, func(claim Claim) {
-		if !claim.Resolvable() {
+		if !wanted(claim) {
 			return
 		}
 
@@ -240,29 +252,46 @@ func (c Claims) Resolve(ctx context.Context, claim Claim, attempt int, by Comman
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 
-	r, found := c.Reviewer, by.Choice.Resolution
-	e := r.newEntry(by, PlanStep{
-		Action:     Resolve,
-		MessageID:  claim.MessageID,
-		DocumentID: claim.DocumentID,
-		Partition:  r.settings.explicitPartition(claim.Partition),
-	})
-
+	e, found := c.entry(claim, by), by.Choice.Resolution
 	if err := c.check(ctx, claim, attempt, e.Partition, found.Step); err != nil {
 		return "", err
 	}
 
 	e.Step = cmp.Or(found.Step, claim.PendingStep())
+	result, detail := c.consequence(claim, e.Step, found.Done)
+	return c.journalled(ctx, e, result, detail, func() error {
+		return c.Apply(ctx, claim.Record, e.Step, found.Done, found.Outcome)
+	})
+}
+
+func (c Claims) entry(claim Claim, by Command) Entry {
+	return c.Reviewer.newEntry(by, PlanStep{
+		Action:     Resolve,
+		MessageID:  claim.MessageID,
+		DocumentID: claim.DocumentID,
+		Partition:  c.Reviewer.settings.explicitPartition(claim.Partition),
+	})
+}
+
+// journalled calls store between the entries for its intent and its outcome. It returns detail if
+// the finding is stored.
+func (c Claims) journalled(
+	ctx context.Context,
+	e Entry,
+	result Result,
+	detail string,
+	store func() error,
+) (string, error) {
+	r := c.Reviewer
 	if err := r.record(ctx, e, Intended, "", ""); err != nil {
 		return "", fmt.Errorf("nothing was done because the journal could not be written: %w", err)
 	}
 
-	if err := c.Apply(ctx, claim.Record, e.Step, found.Done, found.Outcome); err != nil {
+	if err := store(); err != nil {
 		err = explainFinding(err)
 		return "", errors.Join(err, r.record(ctx, e, Failed, "", err.Error()))
 	}
 
-	result, detail := c.consequence(claim, e.Step, found.Done)
 	if err := r.record(ctx, e, Done, result, detail); err != nil {
 		return detail, fmt.Errorf("the finding is stored, but the journal has only its intent: %w", err)
 	}

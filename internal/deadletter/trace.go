@@ -51,6 +51,7 @@ const (
 	StageBlocked       Stage = "blocked-in-session"
 	StageClaimed       Stage = "claimed"
 	StageInDoubt       Stage = "claim-in-doubt"
+	StageUnfinished    Stage = "claim-unfinished"
 	StageCommitted     Stage = "committed"
 	StageUnknownRecord Stage = "unknown-record"
 	StageOutboxPending Stage = "outbox-pending"
@@ -71,6 +72,9 @@ type Event struct {
 	Entry *Entry `json:"action,omitempty"`
 	// Due is when a scheduled message enters the queue.
 	Due time.Time `json:"due,omitzero"`
+
+	// Claim locates a claim that an operator can resolve or close.
+	Claim *Location `json:"-"`
 
 	// partition is empty if it is not known.
 	partition string
@@ -462,6 +466,11 @@ func isOrdinary(r worker.Record) bool {
 
 func recordEvent(partition string, r worker.Record) Event {
 	e := Event{At: r.CommittedAt, Stage: StageCommitted, partition: partition, ordinary: isOrdinary(r)}
+	claim := claimOf(r)
+	if claim.Resolvable() || claim.Closable() && claim.awaiting() != worker.AwaitingQueue {
+		e.Claim = &Location{partition, r.DocumentID}
+	}
+
 	switch {
 	case e.ordinary:
 		e.Detail = fmt.Sprintf("A document without an inbox record is stored as %s.", Location{partition, r.DocumentID})
@@ -472,6 +481,14 @@ func recordEvent(partition string, r worker.Record) Event {
 		e.At = r.Claim.Since
 		e.Stage = StageInDoubt
 		e.Detail = fmt.Sprintf("Attempt %d did not commit. Its external call may have succeeded.", r.Claim.Number)
+	case claim.Closable() && len(r.Steps) > 0:
+		e.At = r.Claim.Since
+		e.Stage = StageClaimed
+		e.Detail = fmt.Sprintf("Attempt %d did not commit, and the steps %q are done. %s",
+			r.Claim.Number, claim.DoneSteps(), claim.Standing())
+		if claim.Unfinished() {
+			e.Stage = StageUnfinished
+		}
 	case r.Claim != nil:
 		e.At = r.Claim.Since
 		e.Stage = StageClaimed

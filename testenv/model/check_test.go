@@ -70,6 +70,7 @@ func check(s *scenario, o observation) []violation {
 	c.checkIdempotencyKeys()
 	c.checkRecordedCalls()
 	c.checkSkippedSteps()
+	c.checkUnfinishedRequests()
 	c.checkRunOrder()
 	c.checkStoppedSessions()
 	c.checkLeftovers()

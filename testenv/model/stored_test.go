@@ -32,6 +32,7 @@ type storedRequest struct {
 	Lineage        struct{ Sent []sentMessage }
 	Claim          struct {
 		Released bool
+		Awaiting string
 		Steps    []storedStep
 	}
 }

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/worker"
@@ -17,16 +19,20 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-func newClaims(sys system) *cobra.Command {
-	c := newCommandGroup("claims", "List and resolve claims in doubt, such as those of requests")
-	c.Long = `List and resolve claims in doubt, such as those of requests.
+// shownResult is how many characters of a step's result the table shows.
+const shownResult = 200
 
-A claim is in doubt if its attempt may have called another system without recording the result. A
-request has no dead letter, so its claim is resolved here, by key. For a dead letter, prefer
-deadletter resolve, which also continues the handler. These commands need the worker's settings.`
+func newClaims(sys system) *cobra.Command {
+	c := newCommandGroup("claims", "List, resolve and close claims, such as those of requests")
+	c.Long = `List, resolve and close claims, such as those of requests.
+
+A claim is in doubt if its attempt may have called another system without recording the result. It
+is unfinished if its calls were made, and it has neither a commit nor a dead letter. A request has no
+dead letter, so its claim is resolved or closed here, by key. For a dead letter, prefer deadletter
+resolve, which also continues the handler. These commands need the worker's settings.`
 
 	sys.bind(c.PersistentFlags(), settings.Everything)
-	c.AddCommand(newClaimsList(sys), newClaimsResolve(sys))
+	c.AddCommand(newClaimsList(sys), newClaimsResolve(sys), newClaimsClose(sys))
 	return c
 }
 
@@ -36,6 +42,7 @@ func (r *review) claims() deadletter.Claims {
 		Reviewer:  r.Reviewer,
 		Store:     r.store,
 		Apply:     r.pipeline.ResolveClaim,
+		End:       r.pipeline.CloseClaim,
 		Partition: r.config.Worker.Admission.Partition.ParseValue,
 	}
 	for _, overlap := range r.config.history.Overlaps() {
@@ -44,7 +51,7 @@ func (r *review) claims() deadletter.Claims {
 	return c
 }
 
-// claimJSON is the JSON output for one claim in doubt.
+// claimJSON is the JSON output for one claim.
 type claimJSON struct {
 	DocumentID string        `json:"documentId"`
 	Partition  string        `json:"partition"`
@@ -54,6 +61,16 @@ type claimJSON struct {
 	Attempt    int           `json:"attempt"`
 	Since      time.Time     `json:"since"`
 	Steps      []pendingJSON `json:"pendingSteps"`
+	Done       []doneJSON    `json:"doneSteps"`
+	// State is in-doubt, unfinished or ended.
+	State string `json:"state"`
+}
+
+// doneJSON is a step with a result.
+type doneJSON struct {
+	pendingJSON
+
+	Result json.RawMessage `json:"result"`
 }
 
 // pendingJSON is a step in doubt.
@@ -72,6 +89,8 @@ func newClaimJSON(c deadletter.Claim) claimJSON {
 		Attempt:    c.Claim.Number,
 		Since:      c.Claim.Since,
 		Steps:      []pendingJSON{},
+		Done:       doneSteps(c),
+		State:      claimState(c),
 	}
 	for _, name := range c.PendingSteps() {
 		j.Steps = append(j.Steps, pendingJSON{name, c.IdempotencyKey(name)})
@@ -79,20 +98,47 @@ func newClaimJSON(c deadletter.Claim) claimJSON {
 	return j
 }
 
+func doneSteps(c deadletter.Claim) []doneJSON {
+	done := []doneJSON{}
+	for _, s := range c.Steps {
+		if s.Result != nil {
+			done = append(done, doneJSON{pendingJSON{s.Name, c.IdempotencyKey(s.Name)}, s.Result})
+		}
+	}
+	return done
+}
+
+func claimState(c deadletter.Claim) string {
+	switch {
+	case c.Resolvable():
+		return "in-doubt"
+	case c.Unfinished():
+		return "unfinished"
+	}
+	return "ended"
+}
+
 func newClaimsList(sys system) *cobra.Command {
 	var output string
+	var everything bool
 	limit := 100
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List claims in doubt, oldest first",
-		Long: `List claims in doubt, oldest first, each with the command that resolves it. Read-only.
+		Short: "List claims that are in doubt or unfinished, oldest first",
+		Long: `List claims that are in doubt or unfinished, oldest first, each with its steps and the command
+that resolves or closes it. Read-only.
 
 Exit codes: 0 success (also for an empty list), 1 the list is incomplete, 2 invalid settings or
 arguments.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return withReview(c, sys, func(ctx context.Context, r *review) error {
-				found, err := r.claims().List(ctx, limit)
+				list := r.claims().List
+				if everything {
+					list = r.claims().ListAll
+				}
+
+				found, err := list(ctx, limit)
 				if err != nil {
 					err = fmt.Errorf("the list of claims is incomplete: %w", err)
 				}
@@ -116,13 +162,15 @@ arguments.`,
 	}
 
 	c.Flags().Var(flagvalue.Int(&limit, 1, flagvalue.MaxInt), "limit", "maximum number of claims to list")
+	c.Flags().BoolVar(&everything, "all", false,
+		"also list ended claims that wait for a retry, have a dead letter or were rejected by the handler")
 	outputFlag(c, &output, "table", "json")
 	return c
 }
 
 func (r *review) writeClaims(out io.Writer, claims []deadletter.Claim) {
 	if len(claims) == 0 {
-		fmt.Fprintln(out, "No claim is in doubt.")
+		fmt.Fprintln(out, "No claim is in doubt or unfinished.")
 	}
 
 	for i, c := range claims {
@@ -135,10 +183,17 @@ func (r *review) writeClaims(out io.Writer, claims []deadletter.Claim) {
 			{"operation", c.Lineage.Operation},
 			{"attempt", fmt.Sprintf("%d, at %s", c.Claim.Number, formatTime(c.Claim.Since))},
 		}
+		if c.Closable() {
+			fields = append(fields, [2]string{claimState(c), c.Standing()})
+		}
+		for _, step := range doneSteps(c) {
+			fields = append(fields, [2]string{"done", fmt.Sprintf("%s, result %s, idempotency key %s",
+				step.Name, deadletter.Clip(string(step.Result), shownResult), step.IdempotencyKey)})
+		}
 		for _, step := range c.PendingSteps() {
 			fields = append(fields, [2]string{"in doubt", step + ", idempotency key " + c.IdempotencyKey(step)})
 		}
-		if len(c.PendingSteps()) == 0 {
+		if c.Resolvable() && len(c.PendingSteps()) == 0 {
 			fields = append(fields, [2]string{"in doubt", "the whole run, idempotency key " + c.IdempotencyKey("NAME")})
 		}
 
@@ -147,7 +202,8 @@ func (r *review) writeClaims(out io.Writer, claims []deadletter.Claim) {
 	}
 }
 
-// suggestResolve returns the command for a claim's first call in doubt. It fits no later attempt.
+// suggestResolve returns the command for a claim's first call in doubt, or else the one that closes
+// it. It fits no later attempt.
 func (r *review) suggestResolve(c deadletter.Claim) string {
 	flags := fmt.Sprintf("--attempt=%d", c.Claim.Number)
 	if step := c.PendingStep(); step != "" {
@@ -157,12 +213,16 @@ func (r *review) suggestResolve(c deadletter.Claim) string {
 		flags += " --partition-value=" + deadletter.ShellWord(c.Partition)
 	}
 
-	const finding = "--as FINDING --reason REASON"
+	verb, finding := "resolve", "--as FINDING --reason REASON"
+	if c.Closable() {
+		verb, finding = "close", "--as ENDING --reason REASON"
+	}
+
 	id := deadletter.ShellWord(c.DocumentID)
 	if strings.HasPrefix(c.DocumentID, "-") { // a sender's key must not be read as a flag
-		return r.config.suggest("claims resolve %s %s", flags, finding) + " -- " + id
+		return r.config.suggest("claims %s %s %s", verb, flags, finding) + " -- " + id
 	}
-	return r.config.suggest("claims resolve %s %s %s", id, flags, finding)
+	return r.config.suggest("claims %s %s %s %s", verb, id, flags, finding)
 }
 
 type resolveFlags struct {
@@ -195,21 +255,30 @@ Exit codes: 0 success, 1 refused or failed, 2 invalid settings or arguments, 4 t
 			if err := f.parse(sys); err != nil {
 				return err
 			}
-			return withReview(c, sys, func(ctx context.Context, r *review) error { return f.resolve(ctx, sys, r) })
+			return withReview(c, sys, func(ctx context.Context, r *review) error {
+				return f.act(ctx, sys, r, func(claim deadletter.Claim) (string, error) {
+					return r.claims().Resolve(ctx, claim, f.attempt, f.by)
+				})
+			})
 		},
 	}
 
 	flags := c.Flags()
-	flags.StringVar(&f.query.Caller, "caller", "", "the caller of the request whose key is KEY")
-	flags.StringVar(&f.query.Partition, "partition-value", "",
-		"the value for WORKER_PARTITION; without it, the claims are searched")
+	f.bind(flags)
 	flags.StringVar(&f.found, "as", "", "whether the external call succeeded: done or not-done")
 	flags.StringVar(&f.outcome, "outcome", "", "with --as done, the call's result as text or JSON")
 	flags.StringVar(&f.step, "step", "", "the worker.Once step that you checked; needed if another could be meant")
-	flags.Var(flagvalue.Int(&f.attempt, 0, flagvalue.MaxInt), "attempt",
-		"the attempt that you checked; refuses if another is in doubt by now")
-	bindAuditFlags(flags, &f.by)
 	return c
+}
+
+// bind adds the flags that select a claim and identify the operator.
+func (f *resolveFlags) bind(flags *pflag.FlagSet) {
+	flags.StringVar(&f.query.Caller, "caller", "", "the caller of the request whose key is KEY")
+	flags.StringVar(&f.query.Partition, "partition-value", "",
+		"the value for WORKER_PARTITION; without it, the claims are searched")
+	flags.Var(flagvalue.Int(&f.attempt, 0, flagvalue.MaxInt), "attempt",
+		"the attempt that you checked; refuses if there has been another")
+	bindAuditFlags(flags, &f.by)
 }
 
 func (f *resolveFlags) parse(sys system) (err error) {
@@ -229,9 +298,14 @@ func (f *resolveFlags) parse(sys system) (err error) {
 	return setActor(sys, &f.by, true)
 }
 
-func (f *resolveFlags) resolve(ctx context.Context, sys system, r *review) error {
-	claims := r.claims()
-	claim, err := claims.Find(ctx, f.query)
+// act finds the claim, and prints what store has done with it.
+func (f *resolveFlags) act(
+	ctx context.Context,
+	sys system,
+	r *review,
+	store func(deadletter.Claim) (string, error),
+) error {
+	claim, err := r.claims().Find(ctx, f.query)
 	switch {
 	case errors.Is(err, worker.ErrNotFound):
 		return withCode(exitAbsent, fmt.Errorf("%s has no claim. For a request, give --caller. See %s",
@@ -242,7 +316,7 @@ func (f *resolveFlags) resolve(ctx context.Context, sys system, r *review) error
 		return err
 	}
 
-	next, err := claims.Resolve(ctx, claim, f.attempt, f.by)
+	next, err := store(claim)
 	if next != "" {
 		fmt.Fprintf(sys.Stdout, "%s: %s\n", deadletter.Visible(claim.Name()), next)
 	}

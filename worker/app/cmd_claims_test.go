@@ -86,7 +86,7 @@ func (s *till) resolve(code int, args ...string) string {
 func TestClaims_ListsAndResolvesRequests(t *testing.T) {
 	t.Parallel()
 	s := openTill(t)
-	require.Contains(t, s.run(exitOK, "claims", "list"), "No claim is in doubt.")
+	require.Contains(t, s.run(exitOK, "claims", "list"), "No claim is in doubt or unfinished.")
 
 	s.pay("k 1", "a 1")
 	s.pay("k 1", "b")
@@ -140,7 +140,7 @@ func TestClaims_LeavesOutOtherConsumers(t *testing.T) {
 	s.pay("k", "a")
 	require.Equal(t, 1, s.charges)
 
-	require.Contains(t, s.run(exitOK, "claims", "list"), "No claim is in doubt.")
+	require.Contains(t, s.run(exitOK, "claims", "list"), "No claim is in doubt or unfinished.")
 	s.resolve(exitAbsent, "~for.billing.~event.request:web.k", "--partition-value", "a", "--as", "not-done")
 }
 

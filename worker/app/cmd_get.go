@@ -308,6 +308,8 @@ func (c config) writeTimeline(out io.Writer, trace deadletter.Trace) {
 		switch {
 		case e.DeadLetter != 0:
 			fmt.Fprintf(out, row, "", "", c.suggest("deadletter show %d", e.DeadLetter))
+		case e.Stage == deadletter.StageUnfinished:
+			fmt.Fprintf(out, row, "", "", c.suggest("claims list"))
 		case e.Stage == deadletter.StageDiscarded && e.Entry.Restorable():
 			fmt.Fprintf(out, row, "", "", c.suggest(`deadletter restore %d --reason "..."`, e.Entry.Sequence))
 		}
@@ -381,7 +383,7 @@ func newGetOutput(id string, i driver.Inspection) getOutput {
 		Ignored:        r.Ignored,
 		Unknown:        r.Unknown,
 		Missing:        r.MissingParts,
-		Claim:          claimText(r.Claim),
+		Claim:          claimText(r),
 		Documents:      i.Documents,
 		Cost:           i.Cost,
 	}
@@ -469,7 +471,8 @@ func (s getOutput) table(out io.Writer, t terms.Terms) error {
 }
 
 // claimText is the state of a record in progress, or "".
-func claimText(c *worker.ClaimRecord) string {
+func claimText(r worker.Record) string {
+	c := r.Claim
 	if c == nil {
 		return ""
 	}
@@ -477,6 +480,8 @@ func claimText(c *worker.ClaimRecord) string {
 	switch {
 	case c.Released:
 		state = "released"
+	case c.Over && !r.InDoubt():
+		state = "ended without a commit; no call is in doubt"
 	case c.Over:
 		state = "expired: its external call may have been made"
 	}

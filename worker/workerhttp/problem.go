@@ -17,12 +17,14 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// A problem is an error response as RFC 9457 defines it, with the extension member code.
+// A problem is an error response as RFC 9457 defines it, with two extension members.
 type problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
+	// UncommittedCall is true for [worker.ErrUncommittedCall].
+	UncommittedCall bool `json:"uncommittedCall,omitempty"`
 
 	retryAfter time.Duration // zero if a retry would not help
 	challenge  string
@@ -100,6 +102,19 @@ var (
 
 // problemOf returns the answer to an error of admission or of the committer.
 func problemOf(err error) *problem {
+	p := *problemOfCause(err)
+	p.UncommittedCall = errors.Is(err, worker.ErrUncommittedCall)
+
+	if p.UncommittedCall && p.retryAfter == 0 { // a retry with the same key is safe as it is
+		p.Detail = strings.TrimSpace(strings.TrimSuffix(p.Detail, unchanged) + " Part of the request may have taken " +
+			"effect in another system, and awaits an operator. Sending it with a new key may repeat that part.")
+	}
+	return &p
+}
+
+const unchanged = " Nothing was changed."
+
+func problemOfCause(err error) *problem {
 	switch {
 	case errors.Is(err, worker.ErrKeyReused):
 		return errKeyReused
@@ -154,9 +169,9 @@ func failure(e *worker.FailedError) *problem {
 	switch {
 	case errors.Is(e, worker.ErrConditionFailed):
 		return newProblem(http.StatusConflict, e.Reason,
-			"The request conflicts with stored data, such as a value that must be unique. Nothing was changed.")
+			"The request conflicts with stored data, such as a value that must be unique."+unchanged)
 	case errors.Is(e, worker.ErrNotFound):
-		return newProblem(http.StatusNotFound, e.Reason, "The request's target does not exist. Nothing was changed.")
+		return newProblem(http.StatusNotFound, e.Reason, "The request's target does not exist."+unchanged)
 	case errors.Is(e, worker.ErrInvalidValue):
 		return newProblem(http.StatusBadRequest, "InvalidValue",
 			"An ID or another value of the request cannot be stored. Check its length, range and characters.")

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -18,7 +19,7 @@ const (
 	claimsCounted = 1000
 )
 
-// claimsPage lists the claims in doubt, or shows the one that Query selects.
+// claimsPage lists the claims that need an operator, or shows the one that Query selects.
 type claimsPage struct {
 	Query deadletter.ClaimQuery
 	Claim *deadletter.Claim
@@ -31,6 +32,7 @@ func (s *source) claimRoutes() {
 	if s.Claims != nil {
 		s.get("/claims", s.claims)
 		s.post("/claims/resolve", s.resolveClaim)
+		s.post("/claims/close", s.closeClaim)
 	}
 }
 
@@ -39,7 +41,7 @@ func claimQueryOf(r *http.Request) deadletter.ClaimQuery {
 	return deadletter.ClaimQuery{Value: q.Get("key"), Caller: q.Get("caller"), Partition: q.Get("partition")}
 }
 
-// storedClaims are the oldest claims in doubt. err explains why some may be missing.
+// storedClaims are the oldest claims that need an operator. err explains why some may be missing.
 type storedClaims struct {
 	oldest []deadletter.Claim
 	err    string
@@ -68,7 +70,7 @@ func (c storedClaims) panel(rows int, except []deadletter.Digest) panel[deadlett
 	}
 }
 
-// AllClaims counts the claims in doubt, with or without a dead letter.
+// AllClaims counts the claims that need an operator, with or without a dead letter.
 func (s sourceSummary) AllClaims() panel[struct{}] {
 	return panel[struct{}]{Total: s.Claims.Total + s.Stored.Total, Partial: s.Claims.Partial || s.Stored.Partial}
 }
@@ -78,7 +80,7 @@ func (s *source) claims(w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 
 	p := claimsPage{Query: claimQueryOf(r)}
-	f := frame{Title: "Claims in doubt", Section: "dashboard", Source: s, Page: &p}
+	f := frame{Title: "Claims in doubt or unfinished", Section: "dashboard", Source: s, Page: &p}
 	if p.Query.Value == "" {
 		p.List = s.listClaims(ctx).panel(claimRows, nil)
 		return s.render(w, r, http.StatusOK, "claims", f)
@@ -101,7 +103,26 @@ func (s *source) claims(w http.ResponseWriter, r *http.Request) error {
 	return s.render(w, r, status, "claims", f)
 }
 
+// A claimAction stores an operator's finding about a claim, and says what happens next.
+type claimAction func(ctx context.Context, claim deadletter.Claim, attempt int, by deadletter.Command) (string, error)
+
 func (s *source) resolveClaim(w http.ResponseWriter, r *http.Request) error {
+	return s.actOnClaim(w, r, s.Claims.Resolve)
+}
+
+func (s *source) closeClaim(w http.ResponseWriter, r *http.Request) error {
+	status, err := strconv.Atoi(cmp.Or(r.PostForm.Get("status"), "0"))
+	if err != nil {
+		return badRequest("Go back and enter an HTTP status from 200 to 599, or none.")
+	}
+
+	return s.actOnClaim(w, r,
+		func(ctx context.Context, claim deadletter.Claim, attempt int, by deadletter.Command) (string, error) {
+			return s.Claims.Close(ctx, claim, attempt, status, by)
+		})
+}
+
+func (s *source) actOnClaim(w http.ResponseWriter, r *http.Request, act claimAction) error {
 	by, err := commandOf(r, deadletter.Resolve)
 	if err != nil {
 		return err
@@ -118,7 +139,7 @@ func (s *source) resolveClaim(w http.ResponseWriter, r *http.Request) error {
 	var next string
 	claim, err := s.Claims.Find(ctx, claimQueryOf(r))
 	if err == nil {
-		next, err = s.Claims.Resolve(ctx, claim, attempt, by)
+		next, err = act(ctx, claim, attempt, by)
 	}
 
 	p := outcomePage{Summary: "Done. " + next, OK: err == nil, Why: by.Why}

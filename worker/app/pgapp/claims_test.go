@@ -57,7 +57,7 @@ func TestClaims_ResolvesRequestsByKey(t *testing.T) {
 	resolve("undone", "--as", "not-done")
 	resolve("direct", "--as", "done", "--outcome", `{"id":1}`)
 	resolve("step", "--as", "done", "--outcome", "mistyped")
-	require.Equal(t, "No claim is in doubt.\n", f.ok("claims", "list"))
+	require.Equal(t, "No claim is in doubt or unfinished.\n", f.ok("claims", "list"))
 
 	_, err = commit("step")
 	require.Error(t, err)

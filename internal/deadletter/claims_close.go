@@ -1,0 +1,118 @@
+package deadletter
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
+	"github.com/orderworker/orderworker/worker/workerhttp"
+)
+
+// retryWindow is how long a claim is left to a client that was told to retry. It dwarfs any usual
+// difference between the store's clock and ours.
+const retryWindow = 5 * time.Minute
+
+// Closable reports whether the claim has ended with no call in doubt.
+func (c Claim) Closable() bool { return c.Claim != nil && c.Claim.Over && !c.InDoubt() }
+
+// DoneSteps returns the names of the steps that have a result.
+func (c Claim) DoneSteps() (names []string) {
+	for _, s := range c.Steps {
+		if s.Result != nil {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// Unfinished reports whether calls were made that neither a commit, a dead letter nor the handler
+// accounts for, and that no retry is about to.
+func (c Claim) Unfinished() bool {
+	if !c.Closable() || len(c.Steps) == 0 {
+		return false
+	}
+
+	switch c.awaiting() {
+	case worker.AwaitingOperator:
+		return true
+	case worker.AwaitingQueue, worker.AwaitingNothing:
+		return false
+	default:
+		return time.Since(c.Claim.Since) >= retryWindow
+	}
+}
+
+// awaiting also covers a request whose claim does not say, as in a store that does not keep it.
+func (c Claim) awaiting() worker.Awaiting {
+	if c.Claim.Awaiting == worker.AwaitingQueue && c.Caller() != "" && c.SequenceNumber == 0 {
+		return worker.AwaitingCaller
+	}
+	return c.Claim.Awaiting
+}
+
+// Standing explains why a claim that is [Claim.Closable] has no commit.
+func (c Claim) Standing() string {
+	switch awaiting := c.awaiting(); {
+	case len(c.Steps) == 0:
+		return "It made no call."
+	case awaiting == worker.AwaitingOperator:
+		return "It failed after its calls were made."
+	case awaiting == worker.AwaitingNothing:
+		return "The handler rejected it in view of its steps."
+	case awaiting == worker.AwaitingQueue:
+		return "Its message should be waiting for a retry, or have been dead-lettered."
+	case c.Unfinished():
+		return "Its calls were made, and no retry has come."
+	}
+	return "Its calls were made, and a retry may still continue it."
+}
+
+// Close ends a claim that has no call in doubt, journals that, and says what happens next. If the
+// resolution in by is Done, the key is committed with its outcome, as an HTTP response if status is
+// not zero. Otherwise the claim is released. attempt and the errors are as for [Claims.Resolve].
+func (c Claims) Close(ctx context.Context, claim Claim, attempt, status int, by Command) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+
+	if claim.Closable() && attempt != 0 && attempt != claim.Claim.Number {
+		return "", reason.Refuse(reason.ClaimExpired, "The latest attempt is %d, not %d, and it may have made further "+
+			"calls. Look at the claim again.", claim.Claim.Number, attempt)
+	}
+
+	finished := by.Choice.Resolution.Done
+	outcome, err := closingOutcome(claim, by.Choice.Resolution, status)
+	if err != nil {
+		return "", err
+	}
+
+	result := Freed
+	detail := fmt.Sprintf("The steps %q are recorded as reversed, and the claim is released. "+
+		"Another attempt with this key makes the calls again.", claim.DoneSteps())
+	if finished {
+		result = Resolved
+		detail = c.Reviewer.settings.Terms.Fill(
+			"The key is committed with this outcome and no [[documents]]. The handler does not run for it again.")
+	}
+
+	return c.journalled(ctx, c.entry(claim, by), result, detail, func() error {
+		return c.End(ctx, claim.Record, finished, outcome)
+	})
+}
+
+func closingOutcome(claim Claim, found Resolution, status int) ([]byte, error) {
+	switch {
+	case status == 0:
+		return found.Outcome, nil
+	case !found.Done || claim.Caller() == "":
+		return nil, reason.Refuse(reason.InvalidEffects, "Only a request that is closed as finished can have a status.")
+	}
+
+	effects, err := workerhttp.Respond(worker.Effects{}, status, json.RawMessage(found.Outcome))
+	if err != nil {
+		return nil, reason.Refuse(reason.InvalidEffects, "The status is %d. Use 200 to 599.", status)
+	}
+	return effects.Outcome, nil
+}

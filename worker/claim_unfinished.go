@@ -1,0 +1,89 @@
+package worker
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/orderworker/orderworker/worker/internal/steps"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+// A message that makes a call and cannot commit ends as a dead letter. A request or a correction
+// leaves only its claim, so the claim has to say whether an operator is needed.
+
+// Awaiting says who is expected to continue a claim whose attempt has ended. It selects the claims
+// that operators are shown, and changes nothing for a later attempt. Its values are a stored format.
+type Awaiting string
+
+const (
+	// AwaitingQueue is for a message, which is redelivered or has a dead letter.
+	AwaitingQueue Awaiting = ""
+	// AwaitingCaller means that a retry can commit, but that no queue ensures one.
+	AwaitingCaller Awaiting = "caller"
+	// AwaitingOperator means that the attempt has failed finally.
+	AwaitingOperator Awaiting = "operator"
+	// AwaitingNothing means that the handler has rejected the request in answer to its steps.
+	AwaitingNothing Awaiting = "nothing"
+)
+
+// A stepUse records how a run has used its steps. A step's result is opaque, so only this can tell
+// a rejection for a declined card from one that strands a charge.
+type stepUse struct {
+	// called is true if the run has completed a step itself.
+	called atomic.Bool
+	// latest is true while nothing has followed a step's result: no read and no failed step.
+	latest atomic.Bool
+	// consulted is true once [OnceResult] has returned a result.
+	consulted atomic.Bool
+}
+
+// knownCalls is what a transaction has learned about the external calls for its key.
+type knownCalls struct {
+	steps.History
+
+	// accepted is true if a run has gone on to a commit with these results, so that they are not
+	// why a later run rejects.
+	accepted bool
+}
+
+// inheritCalls notes the calls of an expired claim.
+func (t *transaction) inheritCalls(expired *Record) {
+	t.calls.History = expired.history()
+	t.calls.accepted = t.calls.accepted || expired.Claim.Awaiting == AwaitingOperator
+}
+
+// noteCalls notes the calls after a claimed run. res is nil if the run has prepared a commit.
+func (t *transaction) noteCalls(res *result) {
+	state := t.lease.ledger.State()
+	t.calls.History = steps.History{Steps: state.Steps, Unaccounted: state.InDoubt}
+	t.calls.accepted = res == nil || t.calls.accepted && !t.run.steps.called.Load()
+}
+
+// awaiting returns who has to continue the claim after res, which may be nil.
+func (t *transaction) awaiting(res *result) Awaiting {
+	switch {
+	case !t.unqueued:
+		return AwaitingQueue
+	case res == nil:
+		return AwaitingCaller
+	case t.answersSteps(res):
+		return AwaitingNothing
+	case res.cause == CauseRejected, res.cause == CauseClaimExpired, t.finalFailure(res) != nil:
+		return AwaitingOperator
+	}
+	return AwaitingCaller
+}
+
+// answersSteps reports whether res is the handler's own rejection, made in view of its calls.
+func (t *transaction) answersSteps(res *result) bool {
+	u := t.run
+	if res.cause != CauseRejected || res.reason == reason.InvalidEffects || u == nil || t.calls.InDoubt() {
+		return false
+	}
+	if _, own := errors.AsType[*RejectError](u.err); !own { // the store decided, as for OrReject
+		return false
+	}
+
+	// The order of statements and steps is not known, so any use of the transaction counts as a read.
+	return u.steps.consulted.Load() || u.steps.latest.Load() && !u.txState.Open && !t.calls.accepted
+}

@@ -1,0 +1,137 @@
+package worker_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+var errRefusedCard = worker.Reject("Declined", errors.New("no"))
+
+func TestCommit_MarksCallsWithoutCommit(t *testing.T) {
+	t.Parallel()
+
+	rejecting := returning(worker.Effects{}, errRefusedCard)
+	step := func(err error) worker.HandlerFunc {
+		return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			_, err := worker.Once(ctx, m, "other", func(context.Context) (int, error) { return 1, err })
+			return worker.Effects{}, err
+		}
+	}
+	reading := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, _ = m.Read(ctx, "stock")
+		return worker.Effects{}, errRefusedCard
+	}
+	consulting := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, _, _ = worker.OnceResult[int](ctx, m, "charge")
+		return reading(ctx, m)
+	}
+
+	for name, c := range map[string]struct {
+		then worker.HandlerFunc
+		want worker.Awaiting
+	}{
+		"rejects the result":   {rejecting, worker.AwaitingNothing},
+		"asks for the result":  {consulting, worker.AwaitingNothing},
+		"compensates":          {followedBy(reading, followedBy(step(nil), rejecting)), worker.AwaitingNothing},
+		"rejects after a read": {reading, worker.AwaitingOperator},
+		"later step rejects":   {step(errRefusedCard), worker.AwaitingOperator},
+		"invalid effects":      {returning(worker.Effects{}, nil), worker.AwaitingOperator},
+		"invalid response": {
+			returning(worker.Effects{}, worker.Reject(reason.InvalidEffects, errors.New("status"))),
+			worker.AwaitingOperator,
+		},
+		"store rejects": {debiting(worker.Change.OrReject), worker.AwaitingOperator},
+		"fails":         {returning(worker.Effects{}, errors.New("down")), worker.AwaitingCaller},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withClaims(t, worker.Intervene, func(b *bank) {
+				b.write(setBalance("a", 0))
+				charge := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+					_, err := worker.Once(ctx, m, "charge", func(context.Context) (int64, error) {
+						return int64(b.charges.Add(1)), nil
+					})
+					return worker.Effects{}, err
+				}
+
+				for range 2 { // a repeat changes nothing
+					_, err := b.committer().Commit(b.Context(), bankRequest(), followedBy(charge, c.then))
+					require.Error(b, err)
+					require.Equal(b, c.want != worker.AwaitingNothing, errors.Is(err, worker.ErrUncommittedCall), err)
+					require.NotContains(b, err.Error(), "eprocess")
+					require.Equal(b, c.want, b.requestClaim(bankRequest()).Claim.Awaiting)
+				}
+				b.requireCharges(1)
+			})
+		})
+	}
+}
+
+func TestCommit_RejectionOfAnAcceptedResultAwaitsAnOperator(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		b.write(setBalance("a", 0))
+		h := worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			effects, err := booking(10)(ctx, m)
+			require.NoError(b, err)
+
+			first := false
+			_, err = worker.Once(ctx, m, "charge", func(context.Context) (int, error) {
+				first = true
+				b.write(setBalance("a", 5))
+				return 10, nil
+			})
+			if err == nil && !first { // the rerun has read the new balance
+				err = errRefusedCard
+			}
+			return effects, err
+		})
+
+		for range 2 {
+			_, err := b.committer().Commit(b.Context(), bankRequest(), h)
+			require.ErrorIs(b, err, worker.ErrUncommittedCall)
+			require.ErrorAs(b, err, new(*worker.RejectError))
+		}
+	})
+}
+
+func TestCommit_ReportsNoCallIfNoneWasMade(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		_, err := b.committer().Commit(b.Context(), bankRequest(), b.topUp(errRefusedCard))
+		require.ErrorAs(b, err, new(*worker.RejectError))
+		require.NotErrorIs(b, err, worker.ErrUncommittedCall)
+	})
+}
+
+func TestCloseClaim_RefusesADoubtAndLosesToARetry(t *testing.T) {
+	t.Parallel()
+
+	for _, finished := range []bool{false, true} {
+		withClaims(t, worker.Intervene, func(b *bank) {
+			r := bankRequest()
+			closeClaim := func(claim worker.Record) error {
+				return b.replica(booking(0)).CloseClaim(b.Context(), claim, finished, []byte("1"))
+			}
+
+			doubt := b.strand(r, b.topUp(errNoResponse))
+			require.ErrorContains(b, closeClaim(doubt), "Resolve it first")
+			require.NoError(b, b.resolveClaim(doubt, true, "10"))
+
+			seen := b.requestClaim(r)
+			require.Equal(b, worker.AwaitingCaller, seen.Claim.Awaiting)
+			_, err := b.committer().Commit(b.Context(), r, b.topUp(nil))
+			require.NoError(b, err)
+
+			require.ErrorAs(b, closeClaim(seen), new(*worker.StateMovedError))
+			b.requireOneTopUp()
+		})
+	}
+}

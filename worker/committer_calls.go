@@ -1,0 +1,83 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/orderworker/orderworker/internal/textfmt"
+)
+
+// ErrUncommittedCall accompanies another error of [Committer.Commit] if an external call was, or may
+// have been, made for the request. Do not tell the client that nothing happened: a new key would
+// repeat the call. It does not accompany a handler's rejection in answer to a step's result.
+var ErrUncommittedCall = errors.New("worker: an external call for the request is not committed")
+
+// requestWording adapts the advice in a result's detail, which is written for a dead letter.
+var requestWording = strings.NewReplacer(
+	"reprocess this message, or reverse the call and discard it", "have the client retry",
+	"reprocess this message, or discard it", "have the client retry",
+	"reprocess this message", "have the client retry",
+	"reprocess the message", "have the client retry",
+	"Reprocess this message", "Have the client retry",
+	" Reprocess or discard this message.", "",
+	"deadletter resolve, or claims resolve if it has no dead letter", "claims resolve",
+	" the message (", " the request (",
+)
+
+// conclude returns a request's answer, and its result as it is reported.
+func (t *transaction) conclude() (Response, *result, error) {
+	res := t.result.as(t.result.cause, t.result.reason, requestWording.Replace(t.result.detail))
+	response, err := t.responseOf(res)
+
+	called := len(t.calls.Steps) > 0 || t.calls.InDoubt()
+	if err == nil || !called || res.cause == CauseInProgress {
+		return response, res, err
+	}
+
+	awaiting := t.awaiting(res)
+	if awaiting != AwaitingNothing {
+		err = fmt.Errorf("%w; %w", err, ErrUncommittedCall)
+	}
+
+	res.detail = strings.TrimSpace(t.describeCalls(awaiting) + " " + res.detail)
+	return response, res, err
+}
+
+// describeCalls tells an operator which calls a request has left uncommitted, and what to do.
+func (t *transaction) describeCalls(awaiting Awaiting) string {
+	var done, pending []string
+	for _, s := range t.calls.Steps {
+		switch name := textfmt.Clip(s.Name, maxLabel); {
+		case !s.Pending():
+			done = append(done, name)
+		case name != "":
+			pending = append(pending, name)
+		}
+	}
+
+	var text strings.Builder
+	if len(done) > 0 {
+		fmt.Fprintf(&text, "The steps %q are done, and the request is not committed. ", done)
+	}
+	if len(pending) > 0 {
+		fmt.Fprintf(&text, "The steps %q are in doubt. ", pending)
+	}
+
+	id := t.commit.DocumentID // it has no quote, which is escaped in a key
+	switch {
+	case awaiting == AwaitingNothing:
+		text.WriteString("The handler rejected it in view of their results.")
+	case t.calls.InDoubt():
+		fmt.Fprintf(&text, "An external call may have been made. Unless a retry commits, check the external system "+
+			"and run `claims resolve '%s' --as done|not-done --reason REASON`.", id)
+	default:
+		if awaiting == AwaitingCaller {
+			text.WriteString("A retry with the same key continues after them, but may never come. ")
+		}
+		fmt.Fprintf(&text, "To end the request, reverse the calls or finish its work, and run "+
+			"`claims close '%s' --as reversed|finished --reason REASON`.", id)
+	}
+
+	return text.String()
+}

@@ -3,7 +3,7 @@ package model_test
 import "github.com/orderworker/orderworker/worker"
 
 // checkUnfinishedRequests checks the mark by which operators are shown a request that has a call and
-// no commit. Only the handler's own rejection may hide one, and no message may be shown.
+// no commit. Only the handler's own rejection may hide one, and no queued message is shown.
 func (c *checker) checkUnfinishedRequests() {
 	for _, v := range c.versions {
 		if !v.held() || len(v.steps()) == 0 {
@@ -17,7 +17,7 @@ func (c *checker) checkUnfinishedRequests() {
 		case t.via == viaHTTP && awaiting == worker.AwaitingQueue,
 			awaiting == worker.AwaitingNothing && !unanswered && !t.outcome.rejectedByRule():
 			c.report("call not listed", "event %d: %v is %s and awaits %q", v.event.Seq, t.message, t.outcome, awaiting)
-		case t.via != viaHTTP && awaiting != worker.AwaitingQueue:
+		case t.via != viaHTTP && t.via != viaReprocess && awaiting != worker.AwaitingQueue: // an edit is no queued message
 			c.report("message listed", "event %d: %v awaits %q", v.event.Seq, t.message, awaiting)
 		}
 	}

@@ -11,11 +11,10 @@ func (c *checker) checkUnfinishedRequests() {
 		}
 
 		t := c.traces[v.author.number-1]
-		unanswered := t.outcome == failed || t.outcome == ""
+		mayHide := t.outcome.rejectedByRule() || t.outcome == failed || t.outcome == ""
 
 		switch awaiting := worker.Awaiting(v.Request.Claim.Awaiting); {
-		case t.via == viaHTTP && awaiting == worker.AwaitingQueue,
-			awaiting == worker.AwaitingNothing && !unanswered && !t.outcome.rejectedByRule():
+		case t.via == viaHTTP && (awaiting == worker.AwaitingQueue || awaiting == worker.AwaitingNothing && !mayHide):
 			c.report("call not listed", "event %d: %v is %s and awaits %q", v.event.Seq, t.message, t.outcome, awaiting)
 		case t.via != viaHTTP && t.via != viaReprocess && awaiting != worker.AwaitingQueue: // an edit is no queued message
 			c.report("message listed", "event %d: %v awaits %q", v.event.Seq, t.message, awaiting)

@@ -25,7 +25,8 @@ func TestWebUI_ClosesAnUnfinishedClaim(t *testing.T) {
 	t.Parallel()
 	s := openTill(t)
 
-	request := worker.Request{Caller: "web", Key: "k", Operation: "POST /pay", Properties: map[string]any{"account": "a&b"}}
+	request := worker.Request{Caller: "web", Key: "k", Operation: "POST /pay"}
+	request.Properties = map[string]any{"account": "a&b"}
 	_, err := s.committer.Commit(t.Context(), request, chargeInVain)
 	require.ErrorIs(t, err, worker.ErrUncommittedCall)
 

@@ -19,7 +19,7 @@ var (
 	ErrRequestInProgress = errors.New("worker: a request with this key is in progress")
 	// ErrRequestInDoubt means that an attempt with this key may have made an external call, and that
 	// an operator must resolve its claim.
-	ErrRequestInDoubt = errors.New("worker: the request's claim is in doubt")
+	ErrRequestInDoubt = errors.New("worker: the request's claim is in doubt (ClaimExpired)")
 	// ErrInvalidValue is a cause of a [FailedError]: the store cannot hold a document ID or a value.
 	ErrInvalidValue = errors.New("worker: invalid value")
 )

@@ -52,6 +52,7 @@ const (
 	firstBytes    = 600
 	documentBytes = 460
 	recordBytes   = 620
+	sentBytes     = 80 // the record's entry for an outgoing message
 	headerBytes   = 300
 )
 

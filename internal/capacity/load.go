@@ -115,10 +115,10 @@ func (l Load) separateRecord() bool { return l.Claims || l.Outgoing > 0 }
 // RequestUnits returns the charge for a new message. A claim costs a create and a replace, and an
 // outbox a create and a delete.
 func (l Load) RequestUnits() float64 {
-	share := l.Size / l.Documents
-	units := l.writeCharge(share+firstBytes) + float64(l.Documents-1)*l.writeCharge(share+documentBytes)
+	share, sent := l.Size/l.Documents, l.Outgoing*sentBytes
+	units := l.writeCharge(share+firstBytes+sent) + float64(l.Documents-1)*l.writeCharge(share+documentBytes)
 	if l.separateRecord() {
-		units += l.writeCharge(recordBytes)
+		units += l.writeCharge(recordBytes + sent)
 	}
 	if l.Claims {
 		units += 2 * l.writeCharge(recordBytes)
@@ -138,7 +138,7 @@ func (l Load) writeCharge(bytes int) float64 {
 func (l Load) StoredBytes() float64 {
 	bytes := l.Size + firstBytes + (l.Documents-1)*documentBytes
 	if l.separateRecord() {
-		bytes += recordBytes
+		bytes += recordBytes + 2*l.Outgoing*sentBytes // the first document repeats the record
 	}
 	return float64(bytes)
 }

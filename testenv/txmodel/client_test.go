@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
 
@@ -49,7 +48,7 @@ func (w *world) request(m *message) {
 			e.reason = rejection.Reason
 		case errors.Is(err, worker.ErrKeyReused):
 			e.reason = reason.ContentConflict
-		case strings.Contains(err.Error(), reason.ClaimExpired), strings.Contains(err.Error(), "claim_expired"):
+		case errors.Is(err, worker.ErrRequestInDoubt):
 			e.reason = reason.ClaimExpired
 		case m.poison() && try > m.earlyRuns+2, w.elapsed() > giveUp:
 			e.reason = gaveUp

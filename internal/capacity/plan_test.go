@@ -263,7 +263,7 @@ func TestLoad_StoredBytes(t *testing.T) {
 	require.InDelta(t, 1600, load(nil).StoredBytes(), 0)
 	require.InDelta(t, 1600+2*460, load(func(l *capacity.Load) { l.Documents = 3 }).StoredBytes(), 0)
 	require.InDelta(t, 1600+620, load(func(l *capacity.Load) { l.Claims = true }).StoredBytes(), 0)
-	require.InDelta(t, 1600+620, load(func(l *capacity.Load) { l.Outgoing = 4 }).StoredBytes(), 0,
+	require.InDelta(t, 1600+620+2*4*80, load(func(l *capacity.Load) { l.Outgoing = 4 }).StoredBytes(), 0,
 		"the outbox document is deleted")
 	require.InDelta(t, 138.24, capacity.PlanFor(load(nil)).StoredGB, 1e-9)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/manifest"
+	"github.com/orderworker/orderworker/internal/partitionkey"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/identity"
@@ -306,6 +307,11 @@ func (e *effect) sessionPartition() (string, bool) {
 		return "", false
 	}
 
-	partition, err := source.ParseValue(e.SessionID)
+	value := e.SessionID
+	if source.Verbatim() { // a session that looks like a JSON array is still a string
+		value = partitionkey.Encode([]any{value})
+	}
+
+	partition, err := source.ParseValue(value)
 	return partition, err == nil
 }

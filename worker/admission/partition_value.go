@@ -35,12 +35,16 @@ func (m Message) PartitionEscaped() bool { return m.partitionEscaped }
 
 // ParseValue returns the [Message.Partition] for a value that an operator typed. A hierarchical key
 // is a JSON array such as ["contoso",42], and so is a number unless the source is "number:".
+// For a source with one level, an array of several values is taken as a string.
 func (s PartitionSource) ParseValue(text string) (string, error) {
 	if !s.Verbatim() {
 		return identity.Text(text).DocumentID(), nil
 	}
 
 	values := partitionkey.Decode(text)
+	if len(values) > 1 && s.Levels() == 1 {
+		values = []any{text}
+	}
 	if len(values) != s.Levels() {
 		return "", fmt.Errorf(`partition value %q: %s needs a JSON array with %d values, such as ["contoso",42]`,
 			text, s, s.Levels())

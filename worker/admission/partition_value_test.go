@@ -132,3 +132,15 @@ func FuzzParsePartitionSource_RoundTrips(f *testing.F) {
 		}
 	})
 }
+
+func TestParseValue_TakesAnArrayAsAStringIfThereIsOneLevel(t *testing.T) {
+	const text = `["x",1]`
+	for _, name := range []string{"string:body:/p", "verbatim:body:/p"} {
+		partition, err := admission.MustParsePartitionSource(name).ParseValue(text)
+		require.NoError(t, err)
+		require.Equal(t, []any{text}, admission.Message{Partition: partition}.PartitionValues())
+	}
+
+	_, err := admission.MustParsePartitionSource("number:body:/p").ParseValue(text)
+	require.ErrorContains(t, err, "not an integer")
+}

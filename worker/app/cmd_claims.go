@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -218,11 +217,7 @@ func (r *review) suggestResolve(c deadletter.Claim) string {
 		verb, finding = "close", "--as ENDING --reason REASON"
 	}
 
-	id := deadletter.ShellWord(c.DocumentID)
-	if strings.HasPrefix(c.DocumentID, "-") { // a sender's key must not be read as a flag
-		return r.config.suggest("claims %s %s %s", verb, flags, finding) + " -- " + id
-	}
-	return r.config.suggest("claims %s %s %s %s", verb, id, flags, finding)
+	return r.config.suggestFor("claims "+verb, c.DocumentID, flags, finding)
 }
 
 type resolveFlags struct {

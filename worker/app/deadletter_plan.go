@@ -114,12 +114,11 @@ func (r *review) describePlan(
 
 	fmt.Fprintf(out, "%d of %d dead letters are in the plan. Nothing was done.\n", s.Steps, s.Seen)
 	if file != "" && s.Steps > 0 {
-		file = deadletter.ShellWord(file)
 		fmt.Fprintf(
 			out,
 			"Dry run:  %s\nApply:    %s\n",
-			r.config.suggest("deadletter apply %s", file),
-			r.config.suggest(`deadletter apply %s --execute --reason "..."`, file),
+			r.config.suggestFor("deadletter apply", file),
+			r.config.suggestFor("deadletter apply", file, `--execute --reason "..."`),
 		)
 	}
 

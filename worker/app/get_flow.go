@@ -203,15 +203,14 @@ func (w flowWriter) commandFor(n *deadletter.FlowNode) string {
 	if key, err := identity.ParseDocumentID(id); err == nil && key.Kind == identity.String && key.Value == n.MessageID {
 		id = n.MessageID
 	}
-	id = deadletter.ShellWord(id)
 
 	switch {
 	case n.DeadLetter != 0:
 		return in.suggest("deadletter show %d", n.DeadLetter)
 	case n.Partition != "":
-		return in.suggest("get %s --partition-value=%s", id, deadletter.ShellWord(n.Partition))
+		return in.suggestFor("get", id, "--partition-value="+deadletter.ShellWord(n.Partition))
 	case n.Local, n.DocumentID != "":
-		return in.suggest("get %s", id)
+		return in.suggestFor("get", id)
 	}
 	return ""
 }

@@ -141,6 +141,16 @@ func (c config) suggest(format string, args ...any) string {
 	return c.command + " " + fmt.Sprintf(format, args...) + c.given
 }
 
+// suggestFor is [config.suggest] for a command whose argument is untrusted text, such as an ID or a
+// file name. The values in flags must be quoted already.
+func (c config) suggestFor(command, argument string, flags ...string) string {
+	word := deadletter.ShellWord(argument)
+	if strings.HasPrefix(argument, "-") { // it must not be read as a flag
+		return c.suggest("%s", strings.Join(append([]string{command}, flags...), " ")) + " -- " + word
+	}
+	return c.suggest("%s", strings.Join(append([]string{command, word}, flags...), " "))
+}
+
 // invokedName returns the executable as the user typed it, or "" for the temporary binary of go
 // run.
 func invokedName(arg string) string {

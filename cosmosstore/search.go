@@ -81,14 +81,14 @@ func (s *Store) EventSources(ctx context.Context, consumer string, limit int) ([
 	var sources []string
 	bounds := []string{prefix, strings.TrimSuffix(prefix, ".") + "/"}
 	for range limit {
-		q.selectRanges(bounds)
+		q.selectRanges("c.id", bounds)
 		documents, err := s.search(ctx, &q)
 		if err != nil || len(documents) == 0 {
 			return sources, err
 		}
 
 		source, _, _ := strings.Cut(strings.TrimPrefix(stringOf(documents[0][storable.MemberID]), prefix), ".")
-		if key, err := identity.ParseDocumentID(prefix + source + ".id"); err == nil {
+		if key, err := identity.ParseDocumentID(prefix + source + ".i"); err == nil { // a longer ID may be hashed
 			sources = append(sources, key.Source)
 		}
 
@@ -97,6 +97,28 @@ func (s *Store) EventSources(ctx context.Context, consumer string, limit int) ([
 	}
 
 	return sources, nil
+}
+
+// HashedKeys returns the stored keys of up to limit documents whose IDs are digests, for an operator
+// who knows only a part of a key. A key can occur more than once. more is true if there are further
+// documents. It needs permission to query items. If it fails, it returns what it found with the
+// error.
+func (s *Store) HashedKeys(ctx context.Context, limit int) (keys []string, more bool, err error) {
+	conn, err := s.connection(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+
+	q := searchQuery{conn: conn, key: azcosmos.NewPartitionKey(), most: limit + 1}
+	q.selectRanges("c.request.key", []string{"~sha256.", "~sha256/"})
+	documents, err := s.search(ctx, &q)
+
+	for _, d := range documents[:min(len(documents), limit)] {
+		if key := stringOf(d["key"]); key != "" {
+			keys = append(keys, key)
+		}
+	}
+	return keys, len(documents) > limit, err
 }
 
 // withIDs returns members of the documents of one partition that have one of the IDs.
@@ -136,15 +158,15 @@ func (q *searchQuery) selectIDs(members string, ids []string) {
 	}
 }
 
-// selectRanges selects the IDs between each pair of bounds.
-func (q *searchQuery) selectRanges(bounds []string) {
+// selectRanges selects members of the documents whose IDs are between each pair of bounds.
+func (q *searchQuery) selectRanges(members string, bounds []string) {
 	q.parameters = nil
 
 	var ranges []string
 	for pair := range slices.Chunk(bounds, 2) {
 		ranges = append(ranges, fmt.Sprintf("(c.id >= %s AND c.id < %s)", q.parameter(pair[0]), q.parameter(pair[1])))
 	}
-	q.text = "SELECT c.id FROM c WHERE " + strings.Join(ranges, " OR ")
+	q.text = "SELECT " + members + " FROM c WHERE " + strings.Join(ranges, " OR ")
 }
 
 // search returns the documents that it has read, also with an error.

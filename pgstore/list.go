@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -48,6 +49,10 @@ const (
 				WHERE id >= $1 || source || '/' AND id < $2 ORDER BY id LIMIT 1)
 			FROM found WHERE source IS NOT NULL)
 		SELECT source FROM found WHERE source IS NOT NULL LIMIT $3`
+
+	// The key is read in Go, because the JSON operators fail on an escaped NUL.
+	selectHashed = `SELECT record::text FROM {schema}.inbox WHERE id >= '~sha256.' AND id < '~sha256/'
+		ORDER BY id LIMIT $1`
 )
 
 var (
@@ -166,9 +171,30 @@ func (s *Store) EventSources(ctx context.Context, consumer string, limit int) ([
 
 	var sources []string
 	for _, source := range escaped {
-		if key, err := identity.ParseDocumentID(prefix + source + ".id"); err == nil {
+		if key, err := identity.ParseDocumentID(prefix + source + ".i"); err == nil { // a longer ID may be hashed
 			sources = append(sources, key.Source)
 		}
 	}
 	return sources, err
+}
+
+// HashedKeys returns the stored keys of up to limit records whose IDs are digests, for an operator
+// who knows only a part of a key. more is true if there are further records.
+func (s *Store) HashedKeys(ctx context.Context, limit int) (keys []string, more bool, err error) {
+	var records []string
+	err = s.call(ctx, func(c conn) (err error) {
+		rows, _ := c.Query(ctx, s.qualify(selectHashed), limit+1) // CollectRows returns the error
+		records, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		return err
+	})
+
+	for _, text := range records[:min(len(records), limit)] {
+		var record struct {
+			Key string `json:"key"`
+		}
+		if json.Unmarshal([]byte(text), &record) == nil && record.Key != "" {
+			keys = append(keys, record.Key)
+		}
+	}
+	return keys, len(records) > limit, err
 }

@@ -16,6 +16,8 @@ import (
 const (
 	// maxSources bounds the callers and event sources that are tried for a key without one.
 	maxSources = 10
+	// maxHashedKeys bounds the records with hashed IDs that are read for a key without a source.
+	maxHashedKeys = 500
 	// maxSearchedPages bounds the search of one partition for an ID that is not a key.
 	maxSearchedPages = 4
 	// maxSearchedOutboxes bounds the search of the pending outboxes for a hashed MessageId.
@@ -29,6 +31,8 @@ var hashedID = regexp.MustCompile(
 // A sourceLister is a store that can name the callers and event sources that it has seen.
 type sourceLister interface {
 	EventSources(ctx context.Context, consumer string, limit int) ([]string, error)
+	// HashedKeys covers the IDs that are too long to show their source.
+	HashedKeys(ctx context.Context, limit int) (keys []string, more bool, err error)
 }
 
 // A partitionFinder is a store that can search all partitions for document IDs.
@@ -74,6 +78,37 @@ func (s *search) locateSources(ctx context.Context) {
 			s.locate(s.Partition, key.DocumentID())
 		}
 	}
+
+	s.locateHashed(ctx, lister)
+}
+
+// locateHashed adds the requests and CloudEvents whose IDs are digests, and so hide their source.
+func (s *search) locateHashed(ctx context.Context, lister sourceLister) {
+	const missed = "A request or CloudEvent with a long key, caller or source has a hashed ID. "
+
+	stored, more, err := lister.HashedKeys(ctx, maxHashedKeys)
+	switch {
+	case err != nil:
+		s.doubt(missed+"Those could not be searched: %v", err)
+	case more:
+		s.doubt(missed+"Only %d of those IDs were searched. Give the caller or the event source.", maxHashedKeys)
+	}
+
+	var tried []identity.Key
+	for _, text := range stored {
+		key, ok := keytext.Parse(text)
+		if !ok || key.Kind != identity.CloudEvent || !slices.Contains(s.consumers(), key.Consumer) {
+			continue
+		}
+
+		// The sought record may be among the unread ones of a source that was seen.
+		found := key.Value == s.Value
+		key.Value = s.Value
+		if !slices.Contains(tried, key) && (found || more && len(tried) < maxSources) {
+			tried = append(tried, key)
+			s.locate(s.Partition, key.DocumentID())
+		}
+	}
 }
 
 // locatePartitions adds the partitions that hold a sought ID, if the user has named none.
@@ -99,7 +134,10 @@ func (s *search) locatePartitions(ctx context.Context) {
 		s.gap(missed+" The search of all partitions was cut short: %v", s.Settings.Scope.Partition, err)
 	}
 
-	s.documentIn = found[s.Value]
+	// A sought ID is read from the store, which knows that a released claim counts as absent.
+	if !slices.Contains(sought, s.Value) {
+		s.documentIn = found[s.Value]
+	}
 	for _, id := range sought {
 		for _, partition := range found[id] {
 			s.locate(partition, id)

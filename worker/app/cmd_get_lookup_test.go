@@ -77,13 +77,18 @@ func (b *boxOffice) book(caller, key, body string) {
 
 func (b *boxOffice) pay(id, body string) {
 	b.t.Helper()
+	result := b.process(id, body)
+	require.True(b.t, result.Committed(), result)
+}
+
+func (b *boxOffice) process(id, body string) worker.Result {
+	b.t.Helper()
 	line, err := json.Marshal(map[string]any{"message_id": id, "subject": "Paid", "body": json.RawMessage(body)})
 	require.NoError(b.t, err)
 	l, err := deadletter.ImportLine(line)
 	require.NoError(b.t, err)
 
-	result := b.review.pipeline.Process(b.t.Context(), l.Received())
-	require.True(b.t, result.Committed(), result)
+	return b.review.pipeline.Process(b.t.Context(), l.Received())
 }
 
 func (b *boxOffice) get(args ...string) (code int, output string) {

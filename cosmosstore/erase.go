@@ -233,6 +233,7 @@ func (k *keyErasure) eraseRecord(stored json.RawMessage, written time.Time, sepa
 	delete(request, "outcomeText")
 	delete(request, memberBody)
 
+	operation := erasable.Lineage(request)
 	results := request.eraseSteps()
 	if claim := valueOf[document](request[memberClaim]); claim != nil {
 		results += claim.eraseSteps()
@@ -241,8 +242,9 @@ func (k *keyErasure) eraseRecord(stored json.RawMessage, written time.Time, sepa
 
 	k.Outcome = k.Outcome || outcome
 	k.Body = k.Body || body
+	k.Operation = k.Operation || operation
 	k.StepResults = max(k.StepResults, results)
-	changed := outcome || body || results > 0
+	changed := outcome || body || operation || results > 0
 
 	// A released claim counts as no record, so it gets no mark.
 	if stringOf(request[memberState]) == stateClaimed {

@@ -1,6 +1,8 @@
 package cosmosstore_test
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -197,5 +199,21 @@ func TestErase_NeverTrustsAReplicaThatIsBehind(t *testing.T) {
 
 		e.account.SetLag(cosmosdb.Lag{})
 		require.Equal(t, 1, e.erasePartition("a"))
+	})
+}
+
+func TestErase_StopsAtItsBudget(t *testing.T) {
+	inBubble(t, erasing(), func(e *env) {
+		require.NoError(t, e.store.Journal().Archive(e.ctx(), "A.message-1", make([]byte, 4<<20), time.Hour))
+		read := func(requests int) error {
+			ctx, cancel := erasable.WithBudget(e.ctx(), requests)
+			defer cancel()
+
+			_, err := e.store.Erasable().Archive(ctx, func(string, []byte) {})
+			return cmp.Or(context.Cause(ctx), err)
+		}
+
+		require.ErrorIs(t, read(4), erasable.ErrBudget)
+		require.NoError(t, read(100))
 	})
 }

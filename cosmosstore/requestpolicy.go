@@ -12,6 +12,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	azruntime "github.com/Azure/azure-sdk-for-go/sdk/azcore/runtime"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+
+	"github.com/orderworker/orderworker/internal/erasable"
 )
 
 // nonRetriableError is an error that azcore does not retry.
@@ -63,6 +65,10 @@ func (p *requestPolicy) Do(req *policy.Request) (*http.Response, error) {
 	op, _ := ctx.Value(operationKey{}).(operation)
 	if op.writes() && p.multiRegionWrites.Load() {
 		return nil, nonRetriableError{errMultiRegionWrites}
+	}
+
+	if err := erasable.Spend(ctx); err != nil {
+		return nil, nonRetriableError{err}
 	}
 
 	resp, err := req.Next()

@@ -43,6 +43,7 @@ func scanHeld(row pgx.Row) (heldRow, error) {
 	}
 
 	h.Claim = claimed && !released
+	h.Released = released
 	h.Unsent = hasMessages && unsent
 	h.Replies = hasMessages && !unsent
 
@@ -57,6 +58,7 @@ func scanHeld(row pgx.Row) (heldRow, error) {
 		return h, nil
 	}
 
+	h.Operation = erasable.Lineage(members)
 	if members["steps"] != nil {
 		members["steps"], h.StepResults = erasable.Steps(members["steps"])
 	}
@@ -94,7 +96,7 @@ func (e eraser) Partition(ctx context.Context, partition string, visit func(eras
 
 // Erase locks the key's rows before it reads them, so neither a claim nor a failed replay can come
 // between the check and the change.
-func (e eraser) Erase(ctx context.Context, _, documentID string) error {
+func (e eraser) Erase(ctx context.Context, partition, documentID string) error {
 	s, blocked := e.store, false
 
 	err := s.call(ctx, func(c conn) error {
@@ -110,8 +112,11 @@ func (e eraser) Erase(ctx context.Context, _, documentID string) error {
 			})
 
 		err := c.SendBatch(ctx, &read.Batch).Close()
-		blocked = h.Blocked()
-		if err != nil || blocked {
+
+		// A message of another partition can have taken over a released claim.
+		foreign := partition != "" && h.Partition != partition && h.Unknown == ""
+		blocked = h.Blocked() && !foreign
+		if err != nil || blocked || foreign {
 			return err
 		}
 
@@ -165,13 +170,33 @@ func (e eraser) Remove(ctx context.Context, id string) error {
 	return err
 }
 
+// A query streams any number of rows, so a budget counts this many rows or bytes as one request.
+const (
+	rowsPerRequest  = 100
+	bytesPerRequest = 1 << 20
+)
+
 // each streams the rows of a query.
 func (e eraser) each(ctx context.Context, statement string, args []any, visit func(pgx.Row) error) error {
+	if err := erasable.Spend(ctx); err != nil {
+		return err
+	}
+
 	return e.store.call(ctx, func(c conn) error {
 		rows, _ := c.Query(ctx, e.store.qualify(statement), args...) // Err returns the error
 		defer rows.Close()
 
-		for rows.Next() {
+		for read, size := 0, 0; rows.Next(); read++ {
+			if read == rowsPerRequest || size >= bytesPerRequest {
+				read, size = 0, 0
+				if err := erasable.Spend(ctx); err != nil {
+					return err
+				}
+			}
+			for _, value := range rows.RawValues() {
+				size += len(value)
+			}
+
 			if err := visit(rows); err != nil {
 				return err
 			}

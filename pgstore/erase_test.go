@@ -1,6 +1,8 @@
 package pgstore_test
 
 import (
+	"cmp"
+	"context"
 	"testing"
 	"time"
 
@@ -45,6 +47,10 @@ func TestErase_KeepsExpiriesAndUnknownMembers(t *testing.T) {
 		{DocumentID: "a", Partition: "p", Key: "a", Outcome: true, Replies: true, Unmarked: true},
 	}, found)
 
+	record := read("i.record::text")
+	require.NoError(t, s.Erasable().Erase(ctx, "another", "a"))
+	require.Equal(t, record, read("i.record::text"))
+
 	require.NoError(t, s.Erasable().Erase(ctx, "p", "a"))
 	require.Equal(t, before, read(times))
 	require.Contains(t, read("i.record::text"), `"later":1`)
@@ -55,4 +61,28 @@ func TestErase_KeepsExpiriesAndUnknownMembers(t *testing.T) {
 	require.True(t, r.Erased)
 	require.Nil(t, r.Outcome)
 	require.NoError(t, s.Erasable().Erase(ctx, "", "expired"))
+}
+
+func TestErase_StopsAtItsBudget(t *testing.T) {
+	t.Parallel()
+	s := pgtest.Store(t, "SELECT")
+	_, err := s.Pool().Exec(t.Context(), `INSERT INTO orderworker.archive (id, data, expires_at)
+		SELECT n::text, repeat('x', 1 << 20)::bytea, now() + '1 hour' FROM generate_series(1, 5) n`)
+	require.NoError(t, err)
+
+	read := func(requests int) (visited int, err error) {
+		ctx, cancel := erasable.WithBudget(t.Context(), requests)
+		defer cancel()
+
+		_, err = s.Erasable().Archive(ctx, func(string, []byte) { visited++ })
+		return visited, cmp.Or(context.Cause(ctx), err)
+	}
+
+	visited, err := read(2)
+	require.ErrorIs(t, err, erasable.ErrBudget)
+	require.Equal(t, 2, visited)
+
+	visited, err = read(5)
+	require.NoError(t, err)
+	require.Equal(t, 5, visited)
 }

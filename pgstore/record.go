@@ -106,6 +106,9 @@ func (s *Store) claimedRow(c worker.Commit, claim worker.ClaimRecord, version st
 	row := s.row(c, record, claim.Released && claim.Final)
 	row.version = &version
 	row.released = claim.Released
+	if claim.Released { // it counts as no record, so nothing is compared with its body
+		row.body = nil
+	}
 	return row
 }
 

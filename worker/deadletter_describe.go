@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/erasable"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
@@ -104,6 +105,9 @@ func resolveCommand(c Commit) string {
 func describeConflict(r Result, stored string) string {
 	e := r.Outcome.Existing
 	text := fmt.Sprintf("The key %s was already committed with different content", r.Commit.Key)
+	if e.Ignored == erasable.AbandonedCode {
+		text = fmt.Sprintf("The key %s was used for different content, which an operator abandoned", r.Commit.Key)
+	}
 	if !e.CommittedAt.IsZero() {
 		text += " at " + e.CommittedAt.UTC().Format(time.RFC3339)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/orderworker/orderworker/internal/erasable"
 	"github.com/orderworker/orderworker/internal/keytext"
 	"github.com/orderworker/orderworker/worker/reason"
 )
@@ -46,6 +47,27 @@ func (p *Pipeline) ResolveClaim(ctx context.Context, claim Record, step string, 
 // the next attempt is a duplicate. Otherwise the operator has reversed the calls: the claim is
 // released, and the next attempt makes them again.
 func (p *Pipeline) CloseClaim(ctx context.Context, claim Record, finished bool, outcome []byte) error {
+	return p.closeClaim(ctx, claim, func(t *transaction) *result {
+		if finished {
+			return t.commitOutcome(ctx, &claim, outcome)
+		}
+		return t.rewriteClaim(ctx, claim.Claim, nil)
+	})
+}
+
+// AbandonClaim is [Pipeline.CloseClaim] for a message that is given up. Its record is committed as
+// ignored, with the code "AbandonedByErasure", so it is never applied and its calls are never repeated.
+func (p *Pipeline) AbandonClaim(ctx context.Context, claim Record) error {
+	return p.closeClaim(ctx, claim, func(t *transaction) *result {
+		t.beginRun(nil)
+		t.prepare(Effects{ignored: erasable.AbandonedCode}, nil)
+		t.replaceClaim(&claim)
+		return t.write(ctx)
+	})
+}
+
+// closeClaim calls end if the claim can be closed.
+func (p *Pipeline) closeClaim(ctx context.Context, claim Record, end func(*transaction) *result) error {
 	if err := p.manifest.verify(ctx); err != nil {
 		return err
 	}
@@ -61,10 +83,7 @@ func (p *Pipeline) CloseClaim(ctx context.Context, claim Record, finished bool, 
 
 	t.lookedUp()
 	t.inheritClaim()
-	if finished {
-		return findingError(claim, t.export(t.commitOutcome(ctx, &claim, outcome)))
-	}
-	return findingError(claim, t.export(t.rewriteClaim(ctx, claim.Claim, nil)))
+	return findingError(claim, t.export(end(t)))
 }
 
 // findingError returns why an operator's finding about a claim was not stored, or nil.

@@ -24,6 +24,16 @@ func TestUpgrade(t *testing.T) {
 		t.Run(release+"/separate records", func(t *testing.T) {
 			upgradeUnderTraffic(t, deploy(t, old).on("records", separateRecords...), rolling)
 		})
+		if rolling {
+			t.Run(release+"/erased", func(t *testing.T) {
+				d, order := deploy(t, old).on("records", separateRecords...), messages(withLines, "e1", "e1")
+				d.process(order)
+				require.Contains(t, d.upgraded().run("", "erase e1 --execute"+audit), "Erased the content")
+
+				require.Contains(t, d.process(order), `"duplicate":1`)
+				require.Empty(t, d.upgraded().deadLetterReasons())
+			})
+		}
 		t.Run(release+"/plan", func(t *testing.T) {
 			d, dir := deploy(t, old), t.TempDir()
 			playScenario(d, dir)

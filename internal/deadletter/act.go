@@ -118,7 +118,9 @@ func (a *attempt) allowed(ctx context.Context) bool {
 		offer, target = preview.Offer, preview.Edited
 		a.notice = preview.notice
 		a.entry.ReplacedBy = preview.Edited.DocumentID
-		a.entry.ReplacedIn = a.settings.explicitPartition(preview.Edited.partition)
+		if a.settings.Partitioned() { // an erasure needs it in every store, and after the record has expired
+			a.entry.ReplacedIn = preview.Edited.recordedIn
+		}
 	}
 
 	switch {

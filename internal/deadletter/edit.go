@@ -172,6 +172,8 @@ func newKeyWarning(original, edited Item) string {
 	switch {
 	case original.DocumentID == "" || sameKey(original, edited):
 		return ""
+	case original.Verdict.abandoned:
+		return "This makes the handler's external calls again. Those of the abandoned message may have been made."
 	case original.keyTaken:
 		return fmt.Sprintf(original.Verdict.terms.Fill("This creates a second set of [[documents]], such as a second "+
 			"order, and makes the handler's external calls again. Those stored under %s stay unchanged: cancel or "+

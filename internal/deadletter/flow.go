@@ -333,6 +333,8 @@ func stateOf(r worker.Record) (Stage, string) {
 		return StageInDoubt, "Its external call may have succeeded, but nothing is committed."
 	case r.Claim != nil:
 		return StageClaimed, "An attempt has claimed the key and has not committed."
+	case Abandoned(r):
+		return StageAbandoned, abandonedDetail
 	case r.Stale:
 		return StageCommitted, "It changed nothing, because an equal or newer version was stored."
 	case r.Ignored != "":

@@ -55,7 +55,7 @@ func (s Settings) Partitioned() bool { return s.Scope.Partition != "" && s.Scope
 // List returns a page of the partition that q.Partition names, as typed by a user or as printed by
 // the product. Released claims, and the records of other consumers, are left out.
 func (t Tracer) List(ctx context.Context, q worker.RecordQuery) (Listing, error) {
-	candidates, err := t.partitions(q.Partition)
+	candidates, err := t.Partitions(q.Partition)
 	if err != nil {
 		return Listing{}, err
 	}
@@ -95,6 +95,8 @@ func rowOf(r worker.Record) Row {
 	row := Row{At: e.At, DocumentID: r.DocumentID, Readable: ReadableRecord(r), Type: typeOf(r), State: e.Stage}
 
 	switch {
+	case Abandoned(r):
+		row.Remark = "by an operator, never applied"
 	case r.Erased:
 		row.Remark = "erased"
 	case r.Stale:
@@ -120,7 +122,7 @@ func typeOf(r worker.Record) string {
 // ParsePartition returns the partition that text names. Of several possible ones, it prefers the
 // first that has records. The error is an [ErrNoPartition].
 func (t Tracer) ParsePartition(ctx context.Context, text string) (string, error) {
-	candidates, err := t.partitions(text)
+	candidates, err := t.Partitions(text)
 	if err != nil {
 		return "", err
 	}
@@ -141,8 +143,8 @@ func (t Tracer) PartitionValue(partition string) string {
 	return partition
 }
 
-// partitions returns the partitions that text may name, the most literal first.
-func (t Tracer) partitions(text string) ([]string, error) {
+// Partitions returns the partitions that text may name, the most literal first.
+func (t Tracer) Partitions(text string) ([]string, error) {
 	if len(text) > MaxLookupBytes {
 		return nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrNoPartition, len(text), MaxLookupBytes)
 	}

@@ -54,6 +54,8 @@ type reading struct {
 	partition string
 	// note tells the user that the timeline is not that of the value itself.
 	note string
+	// indirect is true if the value names something that the sought message has committed.
+	indirect bool
 }
 
 // Trace finds out what happened to a key. It tries the possible meanings of the value in turn, the
@@ -129,7 +131,10 @@ func (t Tracer) readings(l Lookup) (all []reading, gaps []string) {
 		add(reading{value: text, documentIDs: t.documentIDs(l.keys(value))})
 		if !l.qualified() {
 			add(t.printedReading(text))
-			add(t.senderReading(text))
+
+			sender := t.senderReading(text)
+			sender.indirect = true
+			add(sender)
 		}
 	}
 

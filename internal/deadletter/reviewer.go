@@ -62,6 +62,8 @@ type Item struct {
 	parameters fingerprint.Parameters
 	// partition is the message's partition key value, if it was admitted.
 	partition string
+	// recordedIn is the same, also in a store that finds records without it.
+	recordedIn string
 	// keyTaken is true if a record is stored under the key.
 	keyTaken bool
 	// rawBody is [Settings.RawBodies].
@@ -137,6 +139,7 @@ func (r *Reviewer) Examine(ctx context.Context, l *DeadLetter) Item {
 		item.Key = result.Message.Key.String()
 		item.DocumentID = result.Message.DocumentID
 		item.Content = result.Message.Body
+		item.recordedIn = result.Commit.PartitionKey()
 	}
 	if result.Admitted && !r.settings.Unpartitioned {
 		item.partition = result.Commit.PartitionKey()
@@ -196,6 +199,9 @@ func (r *Reviewer) lookUp(ctx context.Context, item *Item) {
 	case record.Claim != nil:
 		item.keyTaken = true
 		item.Absence = "Another message, perhaps a correction of this one, has claimed its key and is not committed."
+	case Abandoned(record):
+		item.keyTaken = true
+		item.Absence = "Another message with this key was abandoned by an operator and never applied."
 	default:
 		v.CommittedAt = record.CommittedAt
 		item.keyTaken = true

@@ -20,8 +20,8 @@ type rule struct {
 	obstacle Obstacle
 	// resumable distinguishes the rows of ClaimExpired.
 	resumable bool
-	// claimed distinguishes the rows of Conflict.
-	claimed bool
+	// claimed and abandoned distinguish the rows of Conflict.
+	claimed, abandoned bool
 	// editable is true if the message can be replaced by a corrected one.
 	editable bool
 	// judged is the worker's judgement that maps directly to this kind, if any.
@@ -110,6 +110,13 @@ var rules = [...]rule{
 		discard:   Offer{Label: "Discard as stale", Sentence: removesDuplicate + "."},
 	},
 	{
+		kind:    GivenUp,
+		first:   Discard,
+		meaning: "This message was never applied: an operator abandoned its claim during an erasure.",
+		futile:  "{doing} cannot help: an operator has abandoned this message, so it is never applied.",
+		discard: Offer{Warning: discardsCalls + " Discarding archives the message, so erase its key again afterwards."},
+	},
+	{
 		kind:    InProgress,
 		first:   Wait,
 		judged:  worker.InProgress,
@@ -195,6 +202,17 @@ var rules = [...]rule{
 		},
 	},
 	{
+		kind:      Conflict,
+		abandoned: true,
+		first:     Compare,
+		editable:  true,
+		meaning: "Another message with the same key was abandoned by an operator and never applied, and its " +
+			"content differs.",
+		futile: "{doing} cannot help: an abandoned message has used this key. Discard this message, or edit it to " +
+			"use a new key.",
+		discard: Offer{Warning: discardsUnapplied},
+	},
+	{
 		kind:     KeyForgotten,
 		first:    Export,
 		editable: true,
@@ -271,7 +289,7 @@ var rules = [...]rule{
 func (v Verdict) rule() rule {
 	at := slices.IndexFunc(rules[:], func(r rule) bool {
 		return r.kind == v.Kind && r.gone == v.Gone && r.obstacle == v.Obstacle && r.resumable == v.Resumable &&
-			r.claimed == v.claimed
+			r.claimed == v.claimed && r.abandoned == v.abandoned
 	})
 	if at < 0 {
 		at = len(rules) - 1 // Undecided

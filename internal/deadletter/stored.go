@@ -44,6 +44,8 @@ func holdsBody(r worker.Record) bool {
 // missingBody explains why a committed record has no body.
 func missingBody(r worker.Record) string {
 	switch {
+	case Abandoned(r):
+		return "The first message's body is not available: an operator abandoned it during an erasure."
 	case r.Erased:
 		return "The first message's body and outcome are not available: an operator has erased its record."
 	case r.BodyTooLarge:

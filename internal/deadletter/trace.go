@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/erasable"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 )
@@ -53,6 +54,7 @@ const (
 	StageInDoubt       Stage = "claim-in-doubt"
 	StageUnfinished    Stage = "claim-unfinished"
 	StageCommitted     Stage = "committed"
+	StageAbandoned     Stage = "abandoned"
 	StageUnknownRecord Stage = "unknown-record"
 	StageOutboxPending Stage = "outbox-pending"
 	StageDeadLettered  Stage = "dead-lettered"
@@ -464,6 +466,11 @@ func isOrdinary(r worker.Record) bool {
 	return r.Key == "" && r.Attempt == "" && r.Fingerprint == nil && r.Unknown == ""
 }
 
+// Abandoned reports whether r replaces a claim that an operator has given up in an erasure.
+func Abandoned(r worker.Record) bool { return r.Ignored == erasable.AbandonedCode }
+
+const abandonedDetail = "An operator abandoned it during an erasure. It was never applied, and a repeat is not either."
+
 func recordEvent(partition string, r worker.Record) Event {
 	e := Event{At: r.CommittedAt, Stage: StageCommitted, partition: partition, ordinary: isOrdinary(r)}
 	claim := claimOf(r)
@@ -493,13 +500,16 @@ func recordEvent(partition string, r worker.Record) Event {
 		e.At = r.Claim.Since
 		e.Stage = StageClaimed
 		e.Detail = fmt.Sprintf("Attempt %d claimed the key and has not committed.", r.Claim.Number)
+	case Abandoned(r):
+		e.Stage = StageAbandoned
+		e.Detail = abandonedDetail
 	case r.Stale:
 		e.Detail = "Processed without changes, because an equal or newer version was stored."
 	default:
 		e.Detail = fmt.Sprintf("Stored as %s.", Location{partition, r.DocumentID})
 	}
 
-	if r.Erased {
+	if r.Erased && !Abandoned(r) {
 		e.Detail += " An operator has erased its outcome, step results and any kept body."
 	}
 	if len(r.MissingParts) > 0 {

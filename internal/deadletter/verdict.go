@@ -21,6 +21,7 @@ const (
 	AlreadyApplied Kind = "already-applied"
 	AppliedUnsent  Kind = "applied-not-sent"
 	Stale          Kind = "stale"
+	GivenUp        Kind = "abandoned"
 	InProgress     Kind = "in-progress"
 	ClaimExpired   Kind = "claim-expired"
 	Conflict       Kind = "conflict"
@@ -163,6 +164,8 @@ type Verdict struct {
 	forgottenBefore time.Time
 	// claimed is true, for Conflict, if the other content has only claimed the key.
 	claimed bool
+	// abandoned is true, for Conflict, if an operator has abandoned the other content.
+	abandoned bool
 	// placements is set by [Reviewer.WithCorrections].
 	placements placements
 	terms      terms.Terms
@@ -215,7 +218,11 @@ func decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 		v.Outcome = e.Outcome
 		v.Resumable = v.Kind == ClaimExpired && !e.InDoubt()
 		v.claimed = v.Kind == Conflict && e.Claim != nil
+		v.abandoned = v.Kind == Conflict && Abandoned(*e)
 		v.PendingSteps = pendingSteps(*e)
+		if Abandoned(*e) {
+			v.CommittedAt = time.Time{}
+		}
 		if e.Fingerprint != nil {
 			v.StoredHash = e.Fingerprint.Hash
 		}
@@ -252,6 +259,8 @@ func kindOf(r worker.Result) Kind {
 	}
 
 	switch {
+	case r.Judgement.Committed() && r.Outcome.Existing != nil && Abandoned(*r.Outcome.Existing):
+		return GivenUp
 	case r.Judgement == worker.Stale || r.Judgement.Committed() && r.Outcome.Existing != nil &&
 		r.Outcome.Existing.Stale:
 		return Stale

@@ -245,7 +245,7 @@ func TestOffers_ByVerdict(t *testing.T) {
 		})
 	}
 
-	require.Len(t, deadletter.Kinds(), 15)
+	require.Len(t, deadletter.Kinds(), 16)
 }
 
 func TestParseKind_RoundTrips(t *testing.T) {

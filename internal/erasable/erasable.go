@@ -15,15 +15,20 @@ var ErrBlocked = errors.New("a claim or an outbox is pending, or the record's fo
 // prevent a second application of a message, so an erasure never sees them.
 const PlacementTag = ".placement-"
 
+// AbandonedCode is the Ignored code of the record that replaces an abandoned claim. It is a stored
+// format. A repeat is a duplicate of that record, although the message was never applied.
+const AbandonedCode = "AbandonedByErasure"
+
 // A Store finds and removes message content. Its reads reflect every completed write.
 type Store interface {
 	// Key returns what is stored for a document ID, or nil. An empty partition defaults to the ID.
+	// A store that has one record for a key returns it whatever its partition.
 	Key(ctx context.Context, partition, documentID string) (*Holding, error)
 	// Partition calls visit for every key of a partition. It reports whether it could confirm that
 	// the replicas that it read were current.
 	Partition(ctx context.Context, partition string, visit func(Holding)) (current bool, err error)
 	// Erase removes what is stored for a key now, and changes no expiry. It returns [ErrBlocked],
-	// having changed nothing, if the key is blocked.
+	// having changed nothing, if the key is blocked. It leaves the record of another partition alone.
 	Erase(ctx context.Context, partition, documentID string) error
 
 	// Journal calls visit for every journal entry, in any order. It reports as Partition does.
@@ -46,6 +51,10 @@ type Holding struct {
 	StepResults int  `json:"stepResults,omitempty"`
 	Body        bool `json:"body,omitempty"`
 	Replies     bool `json:"replies,omitempty"`
+	// Operation is true if the lineage has a request's operation.
+	Operation bool `json:"operation,omitempty"`
+	// Released is true for a released claim in a store that has kept bodies in those.
+	Released bool `json:"-"`
 	// Unmarked is true if a record still has to be marked as erased.
 	Unmarked bool `json:"-"`
 	// Expiring is true if the erasure lowers the TTL of a handler's document to keep its expiry.
@@ -59,12 +68,28 @@ type Holding struct {
 
 // Erasable reports whether an erasure would change anything.
 func (h Holding) Erasable() bool {
-	return h.Outcome || h.StepResults > 0 || h.Body || h.Replies || h.Unmarked
+	return h.Outcome || h.StepResults > 0 || h.Body || h.Replies || h.Operation || h.Unmarked
 }
 
 // Blocked reports whether the key must not be erased. A pending claim needs its steps' results and
 // an unsent outbox its messages, and an unknown format may have content anywhere.
 func (h Holding) Blocked() bool { return h.Claim || h.Unsent || h.Unknown != "" }
+
+// Lineage removes a request's operation from the members of a stored record, and reports whether
+// there was one. A repeat is compared with the hash in the record's route.
+func Lineage(record map[string]json.RawMessage) (removed bool) {
+	var lineage map[string]json.RawMessage
+	if json.Unmarshal(record["lineage"], &lineage) != nil || lineage["operation"] == nil {
+		return false
+	}
+
+	delete(lineage, "operation")
+	record["lineage"], _ = json.Marshal(lineage) //nolint:errchkjson // each member has just been decoded
+	if len(lineage) == 0 {
+		delete(record, "lineage")
+	}
+	return true
+}
 
 // erasedResult replaces a step's result. A step without one would read as in doubt.
 const erasedResult = "null"

@@ -23,20 +23,21 @@ type eraseFlags struct {
 }
 
 func newErase(sys system) *cobra.Command {
-	f := eraseFlags{query: erasure.Query{Kind: identity.String}}
+	var f eraseFlags
 
 	c := &cobra.Command{
 		Use:   "erase [KEY]",
 		Short: "Erase the message content that is stored for a key or a partition",
 		Long: `Erase the message content that is stored for a key or a partition: outcomes, step results, kept
-bodies, replies, and archived dead letters and outboxes. A repeat of a committed message is still a
-duplicate. The handler's own [[documents]] stay, and the output lists what else does.
+bodies, the operations of requests, replies, and archived dead letters and outboxes. A repeat of a
+committed message is still a duplicate. The handler's own [[documents]] stay, and the output lists
+what else does.
 
 Without --execute this is a preview. An erasure cannot be undone, and is journalled; see deadletter
 log. It changes nothing while a claim or an outbox is pending. Repeat it after an interruption.
 
-KEY is the MessageId, the value that WORKER_KEY selects, or a [[document ID]]. Without a KEY,
---partition-value selects the whole partition.
+KEY and --partition-value have the forms that get accepts, and one with several meanings is refused.
+Without a KEY, --partition-value selects the whole partition.
 
 Exit codes: 0 success, 1 something is pending or the store failed, 2 invalid settings or arguments,
 4 nothing is stored.`,
@@ -67,7 +68,7 @@ Exit codes: 0 success, 1 something is pending or the store failed, 2 invalid set
 
 	flags := c.Flags()
 	sys.bind(flags, settings.Everything)
-	flags.Var(flagvalue.Enum(&f.query.Kind, identity.Kinds()...), "kind", "kind of the key")
+	flags.Var(flagvalue.Enum(&f.query.Kind, identity.Kinds()...), "kind", "kind of the key, if several are stored")
 	flags.StringVar(&f.query.Caller, "caller", "", "the caller of the request whose key is KEY")
 	flags.StringVar(&f.query.EventSource, "event-source", "", "source of the event, for a cloudevent")
 	flags.StringVar(&f.query.Partition, "partition-value", "", "the value for WORKER_PARTITION")
@@ -83,16 +84,16 @@ Exit codes: 0 success, 1 something is pending or the store failed, 2 invalid set
 // eraser returns the eraser of the review's source.
 func (r *review) eraser() (*erasure.Eraser, error) {
 	tracer, err := r.config.tracer(r.store, r.Settings())
+	tracer.AnyConsumer = true // as the erasure of a partition
 
 	return &erasure.Eraser{
-		Reviewer:        r.Reviewer,
-		Store:           r.store.Erasable(),
-		Inbox:           r.store,
-		Admitter:        tracer.Admitter,
-		Partition:       r.config.Worker.Admission.Partition,
-		FormerConsumers: tracer.FormerConsumers,
-		Migrations:      r.config.migrationGaps(),
-		SettingsErr:     r.config.manifestErr,
+		Reviewer:    r.Reviewer,
+		Store:       r.store.Erasable(),
+		Tracer:      tracer,
+		Abandon:     r.pipeline.AbandonClaim,
+		CommandLine: r.config.suggest("erase"),
+		Migrations:  r.config.migrationGaps(),
+		SettingsErr: r.config.manifestErr,
 	}, err
 }
 
@@ -104,7 +105,7 @@ func (f eraseFlags) erase(ctx context.Context, out io.Writer, r *review) error {
 
 	plan, err := eraser.Plan(ctx, f.query)
 	if _, invalid := errors.AsType[*erasure.QueryError](err); invalid {
-		return usageErrorf("%w. See --help", err)
+		return usageErrorf("%s. See --help", deadletter.Visible(err.Error()))
 	}
 	if err != nil {
 		return err
@@ -112,7 +113,7 @@ func (f eraseFlags) erase(ctx context.Context, out io.Writer, r *review) error {
 
 	switch {
 	case plan.Unknown():
-		err = withCode(exitAbsent, fmt.Errorf("nothing is stored for %s", deadletter.Visible(plan.Target.String())))
+		err = withCode(exitAbsent, errors.New(deadletter.Visible(plan.Absence())))
 	case !plan.Blocked(true) && plan.Blocked(f.abandon):
 		err = fmt.Errorf("%w. To give up those messages, add --abandon-claims", erasure.ErrPending)
 	case plan.Blocked(f.abandon):
@@ -156,6 +157,10 @@ func writeErasure(out io.Writer, plan erasure.Plan, erased bool) {
 		fmt.Fprintln(out, heading)
 		_ = writeTable(out, table) // like the other lines
 		fmt.Fprintln(out)
+	}
+
+	if !plan.Unknown() {
+		fmt.Fprintf(out, "Selected: %s\n\n", deadletter.Visible(plan.Target.Exactly()))
 	}
 
 	if erased {

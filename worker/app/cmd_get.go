@@ -343,6 +343,7 @@ type getOutput struct {
 	Outcome        json.RawMessage          `json:"outcome,omitempty"`
 	Stale          bool                     `json:"stale,omitempty"`
 	Erased         bool                     `json:"erased,omitempty"`
+	Abandoned      bool                     `json:"abandoned,omitempty"`
 	Ignored        string                   `json:"ignored,omitempty"`
 	Steps          []getStep                `json:"steps,omitempty"`
 	Claim          string                   `json:"claim,omitempty"`
@@ -380,6 +381,7 @@ func newGetOutput(id string, i driver.Inspection) getOutput {
 		Outcome:        r.Outcome,
 		Stale:          r.Stale,
 		Erased:         r.Erased,
+		Abandoned:      deadletter.Abandoned(r),
 		Ignored:        r.Ignored,
 		Unknown:        r.Unknown,
 		Missing:        r.MissingParts,
@@ -418,6 +420,11 @@ func (s getOutput) table(out io.Writer, t terms.Terms) error {
 		cost = fmt.Sprintf("%d request(s), %.2f request units", s.Calls, s.Charge)
 	}
 
+	ended, ignored := "committed", s.Ignored
+	if s.Abandoned {
+		ended, ignored = "abandoned", ""
+	}
+
 	var steps []string
 	for _, step := range s.Steps {
 		result := cmp.Or(string(step.Result), "in doubt")
@@ -435,11 +442,11 @@ func (s getOutput) table(out io.Writer, t terms.Terms) error {
 		{"session", s.SessionID},
 		{"sequence number", sequence},
 		{"enqueued", formatTime(s.EnqueuedAt)},
-		{"committed", formatTime(s.CommittedAt)},
+		{ended, formatTime(s.CommittedAt)},
 		{"hash", hash},
 		{"outcome", string(s.Outcome)},
 		{"stale", stale},
-		{"ignored", s.Ignored},
+		{"ignored", ignored},
 		{"steps", strings.Join(steps, ", ")},
 		{"claim", s.Claim},
 		{"unknown format", s.Unknown},

@@ -25,6 +25,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/orderworker/orderworker/internal/erasable"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -165,6 +166,8 @@ func (e *endpoint) run(ctx context.Context, request worker.Request, h worker.Han
 	switch {
 	case err != nil:
 		return problemOf(err).response()
+	case result.Ignored == erasable.AbandonedCode:
+		return errAbandoned.response()
 	case result.Erased:
 		return errErased.response()
 	}

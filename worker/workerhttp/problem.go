@@ -91,6 +91,9 @@ var (
 			"Retry later with the same key, not with a new one.").retry(time.Minute)
 	errErased = newProblem(http.StatusGone, "Erased",
 		"The request was processed, and its response has since been erased.")
+	errAbandoned = newProblem(http.StatusGone, "Abandoned",
+		"An operator abandoned the request, and it was never applied. Part of it may have taken effect in another "+
+			"system, and sending it with a new key may repeat that part.")
 
 	errUnavailable = newProblem(http.StatusServiceUnavailable, "Unavailable",
 		"The request may or may not have been processed. Retry with the same key.").retry(time.Second)

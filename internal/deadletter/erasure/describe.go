@@ -3,7 +3,6 @@ package erasure
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -15,8 +14,8 @@ import (
 // alwaysKept is what no erasure reaches.
 var alwaysKept = []string{
 	"The handler's own [[documents]], even where they repeat a message's body. Erase them in your application.",
-	"Keys, message and session IDs, partition values, content hashes, the operations of requests, and the names of " +
-		"steps and outgoing messages. They recognise and trace a repeat.",
+	"Keys, message and session IDs, partition values, hashes of content and operations, message types, and the " +
+		"names of steps and outgoing messages. They recognise and trace a repeat.",
 	"Messages on the broker: queued, scheduled, deferred and dead-lettered ones, and those already sent. " +
 		"Discarding a dead letter archives it, so erase again afterwards.",
 	"The records of the consumers that received those outgoing messages under another key and partition.",
@@ -25,8 +24,8 @@ var alwaysKept = []string{
 	"Logs, traces, backups and other copies of the [[container]].",
 }
 
-// maxNamedActions limits the action IDs in a text.
-const maxNamedActions = 10
+// maxNamed limits the actions, keys or partitions in a text.
+const maxNamed = 10
 
 // describe completes the plan's gaps and what it keeps.
 func (s *survey) describe() {
@@ -36,20 +35,19 @@ func (s *survey) describe() {
 	}
 
 	var detailed []string
-	for _, id := range slices.Sorted(maps.Keys(s.actions)) {
-		a := s.actions[id]
-		if !a.concerned {
-			continue
-		}
-
-		p.Actions++
+	for _, a := range s.concerned {
 		if a.hasDetail {
-			detailed = append(detailed, id)
+			detailed = append(detailed, a.id)
 		}
-		if at := a.correction; at.documentID != "" && !s.matches(at) {
+		if at := s.correctionOf(a); at.documentID != "" && !s.matches(at) {
 			p.Gaps = append(p.Gaps, fmt.Sprintf("A corrected message may be stored as %s. Erase that key too.",
 				deadletter.Location{Partition: at.partition, DocumentID: at.documentID}))
 		}
+	}
+
+	slices.Sort(p.Elsewhere)
+	if len(p.Elsewhere) > 0 {
+		p.Kept = append(p.Kept, "What this key has in "+p.otherPartitions()+".")
 	}
 
 	p.Kept = append(p.Kept, describeJournal(p.Actions, detailed))
@@ -74,11 +72,20 @@ func describeJournal(actions int, detailed []string) string {
 		return text
 	}
 
-	named := strings.Join(detailed[:min(len(detailed), maxNamedActions)], ", ")
-	if more := len(detailed) - maxNamedActions; more > 0 {
-		named += fmt.Sprintf(" and %d more", more)
+	return text + " A detail, which may quote a handler's error, is in: " + firstOf(detailed, maxNamed) + "."
+}
+
+func (p Plan) otherPartitions() string {
+	return "the " + textfmt.Plural(len(p.Elsewhere), "partition") + " " + firstOf(p.Elsewhere, maxNamed)
+}
+
+// Absence explains a plan that is [Plan.Unknown]. It is untrusted text.
+func (p Plan) Absence() string {
+	text := "nothing is stored for " + p.Target.String()
+	if len(p.Elsewhere) > 0 {
+		text += ": its key belongs to " + p.otherPartitions()
 	}
-	return text + " A detail, which may quote a handler's error, is in: " + named + "."
+	return text
 }
 
 func count(n int, noun string) string { return fmt.Sprintf("%d %s", n, textfmt.Plural(n, noun)) }
@@ -160,6 +167,7 @@ func contentOf(h erasable.Holding) string {
 	add(h.Outcome, "outcome")
 	add(h.StepResults > 0, count(h.StepResults, "step result"))
 	add(h.Body, "kept body")
+	add(h.Operation, "operation")
 	add(h.Replies, "messages kept for replay")
 	add(len(parts) == 0, "no content; the record is only marked")
 

@@ -6,8 +6,8 @@
 package erasure
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,9 +16,7 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/deadletter/placement"
 	"github.com/orderworker/orderworker/internal/erasable"
-	"github.com/orderworker/orderworker/internal/keytext"
 	"github.com/orderworker/orderworker/worker"
-	"github.com/orderworker/orderworker/worker/admission"
 )
 
 // An Eraser erases the data of one source. It is safe for concurrent use.
@@ -26,13 +24,12 @@ type Eraser struct {
 	// Reviewer has the source's settings, and journals an erasure.
 	Reviewer *deadletter.Reviewer
 	Store    erasable.Store
-	// Inbox is the same store.
-	Inbox    worker.Store
-	Admitter *admission.Admitter
-	// Partition is the source of the partition.
-	Partition admission.PartitionSource
-	// FormerConsumers are consumer names from before a migration, whose records still count.
-	FormerConsumers []string
+	// Tracer interprets a query as it does a lookup. Its store is the same.
+	Tracer deadletter.Tracer
+	// Abandon gives up a claim, as [worker.Pipeline.AbandonClaim] does.
+	Abandon func(ctx context.Context, claim worker.Record) error
+	// CommandLine runs the erase command for the source.
+	CommandLine string
 	// Migrations describes the earlier settings, under which a key or partition had another value.
 	Migrations []string
 	// SettingsErr is set if the manifest could not be read, so the settings may not be the worker's.
@@ -47,6 +44,8 @@ type Plan struct {
 	Archived []Archived         `json:"archived"`
 	// Pending lists the keys that prevent the erasure.
 	Pending []Pending `json:"pending,omitempty"`
+	// Elsewhere lists the other partitions in which the key was seen, and which stay as they are.
+	Elsewhere []string `json:"otherPartitions,omitempty"`
 	// Clean counts the keys with nothing to erase, and Actions the actions in the journal.
 	Clean   int `json:"clean"`
 	Actions int `json:"journalActions"`
@@ -93,20 +92,28 @@ func (e *Eraser) Plan(ctx context.Context, q Query) (Plan, error) {
 		return Plan{}, fmt.Errorf("the consumer manifest could not be read at startup: %w", e.SettingsErr)
 	}
 
-	target, err := e.target(ctx, q)
+	targets, err := e.targets(q)
 	if err != nil {
 		return Plan{}, err
 	}
 
-	s := &survey{Eraser: e, plan: Plan{Target: target, Records: []erasable.Holding{}, Archived: []Archived{}}}
-	if err := s.readRecords(ctx); err != nil {
-		return Plan{}, fmt.Errorf("read the inbox records: %w", err)
+	all, err := e.surveyAll(ctx, targets)
+	if err != nil {
+		return Plan{}, err
 	}
-	if err := s.readJournal(ctx); err != nil {
-		return Plan{}, fmt.Errorf("read the journal: %w", err)
+
+	s, err := choose(all)
+	if err != nil {
+		return Plan{}, err
 	}
-	if err := s.readArchive(ctx); err != nil {
-		return Plan{}, fmt.Errorf("read the archive: %w", err)
+
+	if s.plan.Unknown() && q.Key != "" && !q.Exact && !q.qualified() {
+		err = s.checkNamesakes(ctx, q.Key)
+	} else {
+		err = s.addReleased(ctx)
+	}
+	if err != nil {
+		return Plan{}, err
 	}
 
 	s.describe()
@@ -177,44 +184,20 @@ func (e *Eraser) apply(ctx context.Context, p Plan) error {
 	return nil
 }
 
-// abandonedCode is [worker.Record.Ignored] in the record that replaces an abandoned claim.
-const abandonedCode = "AbandonedByErasure"
-
 func abandonable(r worker.Record) bool {
-	return r.Claim != nil && r.Claim.Over && !r.InDoubt() && r.Fingerprint != nil
+	return deadletter.Claim{Record: r}.Closable() && r.Fingerprint != nil
 }
 
-// abandon commits a claim's key as a handler does that ignores its message after a call. A repeat is
-// then a duplicate, and needs no step results. It leaves a claim that has changed for the erasure
-// of the key to report.
+// abandon leaves a claim that has changed for the erasure of the key to report.
 func (e *Eraser) abandon(ctx context.Context, k Pending) error {
-	r, err := e.Inbox.Find(ctx, k.Partition, k.DocumentID)
+	r, err := e.Tracer.Store.Find(ctx, k.Partition, k.DocumentID)
 	if errors.Is(err, worker.ErrNotFound) {
 		return nil
 	}
 
-	key, readable := keytext.Parse(r.Key)
-	if err != nil || !readable || !abandonable(r) {
+	r.Partition = cmp.Or(r.Partition, k.Partition)
+	if err != nil || !abandonable(r) || r.Partition != k.Partition {
 		return err
 	}
-
-	_, err = e.Inbox.Commit(ctx, worker.Commit{
-		Key:            key,
-		DocumentID:     k.DocumentID,
-		Partition:      k.Partition,
-		Attempt:        rand.Text(),
-		Fingerprint:    *r.Fingerprint,
-		MessageID:      r.MessageID,
-		SequenceNumber: r.SequenceNumber,
-		EnqueuedAt:     r.EnqueuedAt,
-		SessionID:      r.SessionID,
-		Lineage:        r.Lineage,
-		Program:        r.Program,
-		ProgramVersion: r.ProgramVersion,
-		Route:          r.Route,
-		Steps:          r.Steps,
-		Claim:          r.Claim,
-		Ignored:        abandonedCode,
-	})
-	return err
+	return e.Abandon(ctx, r)
 }

@@ -42,13 +42,14 @@ func TestErase_LeavesNoContentOfAPartitionInTheStore(t *testing.T) {
 		for _, marker := range []string{
 			"ERASED1-outcome", "ERASED1-step", "ERASED1-body", "ERASED1-reply", "ERASED2-conflict", "ERASED3-rejected",
 			"ERASED4-unreadable", "ERASED5-reply", "ERASED6-edited", "ERASED7-outcome", "ERASED8-outcome",
+			"ERASED7-path",
 		} {
 			require.Contains(t, before, marker)
 		}
 
 		preview := f.run(0, "erase", "--partition-value", "c1")
 		require.Regexp(t, `m1 +outcome, 1 step result, kept body, messages kept for replay`, preview)
-		require.Regexp(t, `request k1 from web +outcome`, preview)
+		require.Regexp(t, `request k1 from web +outcome.*operation`, preview)
 		require.Regexp(t, `m5 +archived outbox`, preview)
 		require.Contains(t, preview, "Nothing was done.")
 		require.Equal(t, before, f.dump())

@@ -92,6 +92,7 @@ func start(t *testing.T, url string) *fixture {
 	}
 
 	f.Work(f.program)
+	require.Eventually(t, func() bool { return f.committer.Load() != nil }, patience, time.Millisecond)
 	return f
 }
 
@@ -133,6 +134,7 @@ func (f *fixture) deliver(id, customer, body string) {
 func (f *fixture) request(key, customer, body string) worker.Response {
 	f.t.Helper()
 	r := worker.Request{Caller: "web", Key: key, Body: []byte(body), Properties: map[string]any{"customer": customer}}
+	r.Operation = "POST /" + regexp.MustCompile(`[A-Z]+\d`).FindString(body) + "-path"
 	response, err := f.committer.Load().Commit(f.t.Context(), r, f.program.Handler)
 	require.NoError(f.t, err)
 	return response
@@ -162,6 +164,42 @@ func (f *fixture) discardAll() {
 		args = append(args, fmt.Sprint(l.Sequence))
 	}
 	f.run(0, args...)
+}
+
+// exec changes PostgreSQL's tables, and does nothing on Cosmos DB.
+func (f *fixture) exec(statement string) {
+	f.t.Helper()
+	if f.url == "" {
+		return
+	}
+
+	conn, err := pgx.Connect(f.t.Context(), f.url)
+	require.NoError(f.t, err)
+	defer conn.Close(f.t.Context())
+
+	changed, err := conn.Exec(f.t.Context(), statement)
+	require.NoError(f.t, err)
+	require.Positive(f.t, changed.RowsAffected())
+}
+
+// edit corrects the only dead letter.
+func (f *fixture) edit(body string, args ...string) {
+	f.t.Helper()
+	args = append([]string{
+		"deadletter", "edit", f.deadLetter(), "--body-file", "-", "--reason", "test", "--accept-warning",
+	}, args...)
+
+	code, stdout, stderr := f.Command(f.program, body, args...)
+	require.Zero(f.t, code, stdout+stderr)
+}
+
+// deadLetter returns the sequence number of the only dead letter.
+func (f *fixture) deadLetter() string {
+	f.t.Helper()
+	var listed []struct{ Sequence int64 }
+	require.NoError(f.t, json.Unmarshal([]byte(f.Run(f.program, "deadletter", "list", "-o", "json")), &listed))
+	require.Len(f.t, listed, 1)
+	return fmt.Sprint(listed[0].Sequence)
 }
 
 // freezeReplicas hides all later writes from Cosmos DB's replicas.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,15 +28,19 @@ type Archived struct {
 	key string
 }
 
-// A survey makes one plan.
+// A survey makes the plan for one target.
 type survey struct {
 	*Eraser
+	*journal
 
 	plan Plan
-	// ids holds the document IDs of the target.
-	ids map[string]bool
-	// actions holds every action in the journal by its ID, and byArchive those that archived data.
-	actions, byArchive map[string]*action
+	// ids holds the document IDs of the target, and recordedIn the partitions of their records.
+	ids        map[string]bool
+	recordedIn map[string]string
+	// archived holds the actions whose archived data belongs to the target, and concerned all that
+	// are about it.
+	archived  map[*action]bool
+	concerned []*action
 
 	// unconfirmed is true if a replica may have lagged. unplaced counts the archived data that may
 	// or may not belong to the target.
@@ -43,22 +48,72 @@ type survey struct {
 	unplaced    int
 }
 
+// A journal holds every action by its ID, and those that archived data by the archive.
+type journal struct{ actions, byArchive map[string]*action }
+
 // A place is where a message is recorded. An empty field is unknown.
 type place struct{ documentID, partition string }
 
 // An action is what the journal says about one action.
 type action struct {
+	id, messageID string
 	// correction is where an edited message was applied instead of the original.
 	original, correction place
 	hasDetail            bool
-	// concerned is true if it is about the target.
-	concerned bool
+}
+
+// surveyAll surveys the targets with one pass over the journal and the archive.
+func (e *Eraser) surveyAll(ctx context.Context, targets []Target) (all []*survey, err error) {
+	j := &journal{actions: map[string]*action{}, byArchive: map[string]*action{}}
+	for _, t := range targets {
+		s := &survey{
+			Eraser:     e,
+			journal:    j,
+			plan:       Plan{Target: t, Records: []erasable.Holding{}, Archived: []Archived{}},
+			ids:        map[string]bool{},
+			recordedIn: map[string]string{},
+			archived:   map[*action]bool{},
+		}
+		if err := s.readRecords(ctx); err != nil {
+			return nil, fmt.Errorf("read the inbox records: %w", err)
+		}
+		all = append(all, s)
+	}
+
+	journalCurrent, err := j.read(ctx, e.Store)
+	if err != nil {
+		return nil, fmt.Errorf("read the journal: %w", err)
+	}
+
+	// The journal alone would not do: data is archived before its entry is written, and an entry may
+	// lack the partition.
+	archiveCurrent, err := e.Store.Archive(ctx, func(key string, data []byte) {
+		if parsed, known := e.Reviewer.ParseArchiveKey(key); known {
+			for _, s := range all {
+				s.addArchived(key, parsed, data)
+			}
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the archive: %w", err)
+	}
+
+	for _, s := range all {
+		s.unconfirmed = s.unconfirmed || !journalCurrent || !archiveCurrent
+		s.addActions()
+		slices.SortFunc(s.plan.Archived, func(a, b Archived) int {
+			return cmp.Or(cmp.Compare(a.Sequence, b.Sequence), cmp.Compare(a.ID, b.ID))
+		})
+	}
+	return all, nil
 }
 
 func (s *survey) matches(at place) bool {
 	switch t := s.plan.Target; {
-	case at.partition == "" || t.Partition == "":
+	case t.Partition == "":
 		return s.ids[at.documentID]
+	case at.partition == "": // only the key's record can tell
+		return s.ids[at.documentID] && cmp.Or(s.recordedIn[at.documentID], t.Partition) == t.Partition
 	case t.whole():
 		return at.partition == t.Partition
 	default:
@@ -66,9 +121,30 @@ func (s *survey) matches(at place) bool {
 	}
 }
 
+// correctionOf returns where an action has applied a correction. For a store that has one record
+// for a key, earlier releases left the partition to that record.
+func (s *survey) correctionOf(a *action) place {
+	at := a.correction
+	if s.Reviewer.Settings().Unpartitioned {
+		at.partition = cmp.Or(at.partition, s.recordedIn[at.documentID])
+	}
+	return at
+}
+
+// seenElsewhere notes a place that has the target's key in another partition.
+func (s *survey) seenElsewhere(at place) {
+	p := &s.plan
+	if p.Target.whole() || !s.ids[at.documentID] || at.partition == "" {
+		return
+	}
+
+	if value := s.Tracer.PartitionValue(at.partition); !slices.Contains(p.Elsewhere, value) {
+		p.Elsewhere = append(p.Elsewhere, value)
+	}
+}
+
 func (s *survey) readRecords(ctx context.Context) error {
 	t := s.plan.Target
-	s.ids = map[string]bool{}
 
 	var found []erasable.Holding
 	if t.whole() {
@@ -102,10 +178,19 @@ func (s *survey) readRecords(ctx context.Context) error {
 
 func (s *survey) addRecord(ctx context.Context, h erasable.Holding) error {
 	s.ids[h.DocumentID] = true
+	if h.Unknown == "" {
+		s.recordedIn[h.DocumentID] = h.Partition
+	}
 
-	switch {
+	switch t := s.plan.Target; {
+	case t.Partition != "" && h.Partition != t.Partition && h.Unknown == "":
+		s.seenElsewhere(place{h.DocumentID, h.Partition})
 	case h.Claim && !h.Unsent && h.Unknown == "":
-		r, err := s.Inbox.Find(ctx, h.Partition, h.DocumentID)
+		if err := erasable.Spend(ctx); err != nil { // PostgreSQL counts only the eraser's own queries
+			return err
+		}
+
+		r, err := s.Tracer.Store.Find(ctx, h.Partition, h.DocumentID)
 		if err != nil && !errors.Is(err, worker.ErrNotFound) {
 			return err
 		}
@@ -121,13 +206,10 @@ func (s *survey) addRecord(ctx context.Context, h erasable.Holding) error {
 	return nil
 }
 
-// readJournal reads all of the journal, because an archive may outlive any retention: that can be
+// read reads all of the journal, because an archive may outlive any retention: that can be
 // shortened, and a container may have no time to live.
-func (s *survey) readJournal(ctx context.Context) error {
-	s.actions = map[string]*action{}
-	s.byArchive = map[string]*action{}
-
-	current, err := s.Store.Journal(ctx, func(text json.RawMessage) error {
+func (j *journal) read(ctx context.Context, store erasable.Store) (current bool, err error) {
+	return store.Journal(ctx, func(text json.RawMessage) error {
 		var e struct {
 			deadletter.Entry
 			Sequence json.Number `json:"sequence"` // Cosmos DB may return one with an exponent
@@ -136,38 +218,68 @@ func (s *survey) readJournal(ctx context.Context) error {
 			return fmt.Errorf("decode an entry: %w", err)
 		}
 
-		a := cmp.Or(s.actions[e.ActionID], &action{})
+		a := cmp.Or(j.actions[e.ActionID], &action{id: e.ActionID, messageID: e.MessageID})
 		a.original = place{e.DocumentID, e.Partition}
 		a.correction = place{e.ReplacedBy, e.ReplacedIn}
 		a.hasDetail = a.hasDetail || e.Detail != ""
-		a.concerned = s.matches(a.original) || s.matches(a.correction) ||
-			e.DocumentID == "" && e.MessageID != "" && e.MessageID == s.plan.Target.messageID
 
-		s.actions[e.ActionID] = a
+		j.actions[e.ActionID] = a
 		if e.Archive != "" {
-			s.byArchive[e.Archive] = a
+			j.byArchive[e.Archive] = a
 		}
 		return nil
 	})
-
-	s.unconfirmed = s.unconfirmed || !current
-	return err
 }
 
-// readArchive opens everything in the archive. The journal alone would not do: data is archived
-// before its entry is written, and an entry may lack the partition.
-func (s *survey) readArchive(ctx context.Context) error {
-	current, err := s.Store.Archive(ctx, func(key string, data []byte) {
-		if parsed, known := s.Reviewer.ParseArchiveKey(key); known {
-			s.addArchived(key, parsed, data)
-		}
-	})
+// addActions finds the actions on the target, once everything else is known.
+func (s *survey) addActions() {
+	p := &s.plan
 
-	slices.SortFunc(s.plan.Archived, func(a, b Archived) int {
-		return cmp.Or(cmp.Compare(a.Sequence, b.Sequence), cmp.Compare(a.ID, b.ID))
-	})
-	s.unconfirmed = s.unconfirmed || !current
-	return err
+	// An entry without a partition is no trace of a key that was seen only in others.
+	onlyElsewhere := p.Unknown() && len(p.Elsewhere) > 0
+	matches := func(at place) bool { return s.matches(at) && (at.partition != "" || !onlyElsewhere) }
+
+	for _, id := range slices.Sorted(maps.Keys(s.actions)) {
+		a := s.actions[id]
+		named := a.original.documentID == "" && a.messageID != "" && a.messageID == p.Target.messageID
+		if named || s.archived[a] || matches(a.original) || matches(s.correctionOf(a)) {
+			s.concerned = append(s.concerned, a)
+		}
+	}
+
+	p.Actions = len(s.concerned)
+}
+
+// addReleased adds the released claims that an edit connects with the target. An earlier release
+// left the body in them, which is the same as the archived one or a correction of it.
+func (s *survey) addReleased(ctx context.Context) error {
+	if !s.Reviewer.Settings().Unpartitioned {
+		return nil
+	}
+
+	read := map[string]bool{"": true}
+	for _, h := range s.plan.Records {
+		read[h.DocumentID] = true
+	}
+
+	for _, a := range s.concerned {
+		for _, id := range []string{a.original.documentID, a.correction.documentID} {
+			if a.correction.documentID == "" || read[id] || s.recordedIn[id] != "" {
+				continue
+			}
+			read[id] = true
+
+			h, err := s.Store.Key(ctx, "", id)
+			if err != nil {
+				return fmt.Errorf("read the inbox records: %w", err)
+			}
+			if h != nil && h.Released && h.Erasable() && !h.Blocked() {
+				s.plan.Records = append(s.plan.Records, *h)
+			}
+		}
+	}
+
+	return nil
 }
 
 func (s *survey) addArchived(key string, parsed deadletter.ArchiveKey, data []byte) {
@@ -186,7 +298,7 @@ func (s *survey) addArchived(key string, parsed deadletter.ArchiveKey, data []by
 	}
 
 	a := cmp.Or(s.byArchive[parsed.ID], &action{})
-	places = mostPrecise(append(places, a.original, a.correction))
+	places = mostPrecise(append(places, a.original, s.correctionOf(a)))
 	if len(places) > 0 {
 		found.DocumentID = places[0].documentID
 	}
@@ -195,9 +307,13 @@ func (s *survey) addArchived(key string, parsed deadletter.ArchiveKey, data []by
 	switch {
 	case named, slices.ContainsFunc(places, s.matches):
 		s.plan.Archived = append(s.plan.Archived, found)
-		a.concerned = true
+		s.archived[a] = true
 	case parsed.Own && (len(places) == 0 || s.plan.Target.whole() && !partitioned):
 		s.unplaced++
+	default:
+		for _, at := range places {
+			s.seenElsewhere(at)
+		}
 	}
 }
 
@@ -224,7 +340,7 @@ func (s *survey) messagePlaces(l *deadletter.DeadLetter, own bool) (places []pla
 		return places
 	}
 
-	switch key, partition, refusal := s.Admitter.Key(l.Received()); {
+	switch key, partition, refusal := s.Tracer.Admitter.Key(l.Received()); {
 	case refusal == nil:
 		places = append(places, place{key.DocumentID(), cmp.Or(partition, key.DocumentID())})
 	case key.Value != "":

@@ -2,20 +2,21 @@ package erasure
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
+	"github.com/orderworker/orderworker/internal/deadletter/placement"
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
 // A Query is an operator's input. Without a Key it selects the whole Partition.
 type Query struct {
-	// Key is a key's value, or a document ID.
-	Key  string
+	// Key is a key in any form that the product prints.
+	Key string
+	// Kind is empty for any kind.
 	Kind identity.Kind
 	// Exact is true if Key is known to be a document ID.
 	Exact bool
@@ -24,7 +25,10 @@ type Query struct {
 	Partition           string
 }
 
-// A QueryError reports a [Query] that does not select one key or one partition.
+// qualified reports whether Key is only a key's value.
+func (q Query) qualified() bool { return q.Caller != "" || q.EventSource != "" || q.Kind != "" }
+
+// A QueryError reports a [Query] that does not select one key or one partition. It is untrusted text.
 type QueryError struct{ text string }
 
 func (e *QueryError) Error() string { return e.text }
@@ -35,11 +39,15 @@ func invalid(format string, args ...any) error { return &QueryError{fmt.Sprintf(
 type Target struct {
 	// DocumentIDs is empty for a partition. It has several IDs after a change of the consumer.
 	DocumentIDs []string `json:"documentIds,omitempty"`
-	// Partition is empty if the key determines it.
+	// Partition is empty if none was given.
 	Partition string `json:"partition,omitempty"`
 
+	// value is Partition as a user would type it.
+	value string
 	// messageID finds an archived message whose key cannot be read.
 	messageID string
+	// literalKey and literalPartition are true for the parts that the query has spelled out.
+	literalKey, literalPartition bool
 }
 
 func (t Target) whole() bool { return len(t.DocumentIDs) == 0 }
@@ -48,90 +56,142 @@ func (t Target) whole() bool { return len(t.DocumentIDs) == 0 }
 func (t Target) String() string {
 	switch {
 	case t.whole():
-		return "the partition " + t.Partition
+		return "the partition " + t.value
 	case t.Partition != "":
-		return deadletter.Readable(t.DocumentIDs[0]) + " in the partition " + t.Partition
+		return deadletter.Readable(t.DocumentIDs[0]) + " in the partition " + t.value
 	}
 	return deadletter.Readable(t.DocumentIDs[0])
 }
 
-func (e *Eraser) target(ctx context.Context, q Query) (t Target, err error) {
-	s := e.Reviewer.Settings()
-	qualified := q.Caller != "" || q.EventSource != "" || cmp.Or(q.Kind, identity.String) != identity.String
+// Exactly is [Target.String] with the document IDs, if the words leave something out.
+func (t Target) Exactly() string {
+	ids := strings.Join(t.DocumentIDs, ", ")
+	if t.whole() || ids == deadletter.Readable(t.DocumentIDs[0]) {
+		return t.String()
+	}
+	return t.String() + " (ID " + ids + ")"
+}
 
-	switch {
-	case q.Key == "" && (q.Partition == "" || qualified):
-		return t, invalid("give a key, or only a partition value")
-	case q.Partition != "" && e.Partition.IsKey():
-		return t, invalid("WORKER_PARTITION is the key, so there are no partition values. Give only the key")
-	case q.Partition == "" && s.NeedsPartition():
-		return t, invalid("WORKER_PARTITION is %s, so a key is found only with its partition value", s.Scope.Partition)
-	case q.Caller != "" && q.EventSource != "":
-		return t, invalid("a key has either a caller or an event source")
+// Digest identifies the target, so that a confirmation covers only that of its preview.
+func (t Target) Digest() string {
+	return string(placement.DigestOf(append([]string{t.Partition}, t.DocumentIDs...)...))
+}
+
+// targets returns everything that a query may mean, the most literal first.
+func (e *Eraser) targets(q Query) (all []Target, err error) {
+	if err := e.check(q); err != nil {
+		return nil, err
 	}
 
-	if q.Partition != "" && (q.Key == "" || s.NeedsPartition()) {
-		t.Partition, err = e.Partition.ParseValue(q.Partition)
+	partitions := []string{""}
+	if q.Partition != "" {
+		partitions, err = e.Tracer.Partitions(q.Partition)
 		if err != nil {
-			return t, invalid("%v", err)
-		}
-	}
-	if q.Key == "" {
-		return t, nil
-	}
-	if q.Exact {
-		t.DocumentIDs = []string{q.Key}
-		return t, validID(q.Key)
-	}
-
-	key := keyOf(q)
-	if err := key.Validate(); err != nil {
-		return t, invalid("invalid key: %v", err)
-	}
-	if key.Source == "" {
-		t.messageID = q.Key
-	}
-
-	for _, consumer := range append([]string{s.Scope.Consumer}, e.FormerConsumers...) {
-		key.Consumer = consumer
-		if id := key.DocumentID(); !slices.Contains(t.DocumentIDs, id) {
-			t.DocumentIDs = append(t.DocumentIDs, id)
+			return nil, invalid("%v", err)
 		}
 	}
 
-	if qualified || !isDocumentID(q.Key) {
-		return t, nil
+	keys := []deadletter.NamedKey{{}}
+	if q.Key != "" {
+		keys = e.Tracer.Keys(deadletter.Lookup{
+			Value: q.Key, Exact: q.Exact, Kind: q.Kind, Caller: q.Caller, EventSource: q.EventSource,
+		})
+	}
+	if len(keys) == 0 {
+		return nil, invalid("this is neither a valid key nor the ID of one")
 	}
 
-	// A key that only looks like a document ID takes precedence, if it is stored.
-	stored, err := e.Store.Key(ctx, t.Partition, t.DocumentIDs[0])
-	if err == nil && stored == nil {
-		t.DocumentIDs = []string{q.Key}
-	}
-	return t, err
-}
+	s := e.Reviewer.Settings()
+	literal, _ := e.Tracer.PartitionSource.ParseValue(q.Partition) // an abbreviation has no literal meaning
+	for _, partition := range partitions {
+		for i, key := range keys {
+			t := Target{
+				DocumentIDs:      key.DocumentIDs,
+				Partition:        cmp.Or(partition, key.Partition),
+				messageID:        key.MessageID,
+				literalKey:       i == 0 && q.qualified(),
+				literalPartition: partition != "" && partition == literal,
+			}
+			t.value = e.Tracer.PartitionValue(t.Partition)
 
-func keyOf(q Query) identity.Key {
-	key := identity.Key{Kind: cmp.Or(q.Kind, identity.String), Source: q.EventSource, Value: q.Key}
-	if q.Caller != "" {
-		key.Source = "request:" + q.Caller
+			contradicts := key.Partition != "" && key.Partition != t.Partition
+			if !contradicts && (t.Partition != "" || !s.NeedsPartition()) {
+				all = append(all, t)
+			}
+		}
 	}
 
 	switch {
-	case key.Source != "" && key.Kind == identity.String:
-		key.Kind = identity.CloudEvent
-	case key.Kind == identity.UUID, key.Kind == identity.Binary:
-		key.Value = strings.ToLower(key.Value)
+	case len(all) > 0:
+		return all, nil
+	case q.Partition != "":
+		return nil, invalid("the ID names another partition than the partition value")
 	}
-	return key
+	return nil, invalid("WORKER_PARTITION is %s, so a key is found only with its partition value", s.Scope.Partition)
 }
 
-// isDocumentID reports whether text is the document ID of a key other than itself.
-func isDocumentID(text string) bool { return strings.Contains(text, "~") && validID(text) == nil }
+func (e *Eraser) check(q Query) error {
+	switch {
+	case q.Key == "" && (q.Partition == "" || q.qualified()):
+		return invalid("give a key, or only a partition value")
+	case len(q.Key) > deadletter.MaxLookupBytes:
+		return invalid("the key has %d bytes, and no ID has more than %d", len(q.Key), deadletter.MaxLookupBytes)
+	case q.Partition != "" && e.Tracer.PartitionSource.IsKey():
+		return invalid("WORKER_PARTITION is the key, so there are no partition values. Give only the key")
+	case q.Caller != "" && (q.EventSource != "" || q.Kind != ""):
+		return invalid("a caller names a request, so it cannot be combined with a kind or an event source")
+	}
 
-func validID(text string) error {
-	if _, err := identity.ParseDocumentID(text); err != nil && !errors.Is(err, identity.ErrDigest) {
+	if _, err := identity.ParseDocumentID(q.Key); q.Exact && err != nil && !errors.Is(err, identity.ErrDigest) {
 		return invalid("this is not the ID of any key")
 	}
 	return nil
+}
+
+// choose returns the one survey that has found something, or else the most literal. Where a lookup
+// would show the first, an erasure must not guess.
+func choose(all []*survey) (*survey, error) {
+	found := slices.DeleteFunc(slices.Clone(all), func(s *survey) bool { return s.plan.Unknown() })
+	if len(found) == 0 {
+		elsewhere := slices.IndexFunc(all, func(s *survey) bool { return len(s.plan.Elsewhere) > 0 })
+		return all[max(elsewhere, 0)], nil
+	}
+
+	first := found[0].plan.Target
+	if first.literalPartition {
+		found = slices.DeleteFunc(found, func(s *survey) bool { return !s.plan.Target.literalPartition })
+	}
+	if first.literalKey {
+		found = slices.DeleteFunc(found, func(s *survey) bool { return !s.plan.Target.literalKey })
+	}
+	if len(found) == 1 {
+		return found[0], nil
+	}
+
+	var names []string
+	for _, s := range found {
+		names = append(names, s.plan.Target.Exactly())
+	}
+	return nil, invalid("this can mean %s. Give the ID, the caller or the kind of one key, and the exact partition "+
+		"value", strings.Join(names, " or "))
+}
+
+// Command returns the command that previews a query.
+func (e *Eraser) Command(q Query) string {
+	words := []string{e.CommandLine}
+	for _, flag := range [][2]string{
+		{"caller", q.Caller}, {"event-source", q.EventSource}, {"partition-value", q.Partition},
+	} {
+		if flag[1] != "" {
+			words = append(words, "--"+flag[0]+"="+deadletter.ShellWord(flag[1]))
+		}
+	}
+
+	if strings.HasPrefix(q.Key, "-") {
+		words = append(words, "--")
+	}
+	if q.Key != "" {
+		words = append(words, deadletter.ShellWord(q.Key))
+	}
+	return strings.Join(words, " ")
 }

@@ -4,22 +4,30 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/deadletter/erasure"
+	"github.com/orderworker/orderworker/internal/erasable"
 )
 
-// shownErasures limits each table of the preview.
-const shownErasures = 200
+const (
+	// shownErasures limits each table of the preview, and what one confirmation erases.
+	shownErasures = 200
+	// erasureRequests limits the store requests of a plan, which reads the whole journal and archive.
+	erasureRequests = 300
+)
 
 // erasePage previews an erasure.
 type erasePage struct {
 	Query                          erasure.Query
 	HasPartition, NeedsEventSource bool
-	// Problem is why there is no plan for the query.
+	// Problem is why there is no plan for the query, or why the page cannot apply it.
 	Problem string
+	// Command is set if only the command can do the erasure.
+	Command string
 
 	Plan          *erasure.Plan
 	Rows, Pending []erasure.Row
@@ -58,7 +66,7 @@ func (r lookupResult) EraseLink(asked lookupPage) string {
 		query.Set("partition", r.Listing.Value)
 	case len(r.Events) > 0:
 		query = url.Values{"key": {asked.Key}, "caller": {asked.Caller}}
-		if s.Settings().NeedsPartition() {
+		if s.Settings().Partitioned() {
 			query.Set("partition", asked.Partition)
 		}
 		if s.Settings().NeedsEventSource() {
@@ -75,7 +83,7 @@ func (s *source) previewErasure(w http.ResponseWriter, r *http.Request) error {
 	values := r.URL.Query()
 	p := erasePage{
 		Query:            erasureQuery(values),
-		HasPartition:     !s.Eraser.Partition.IsKey(),
+		HasPartition:     !s.Eraser.Tracer.PartitionSource.IsKey(),
 		NeedsEventSource: s.Settings().NeedsEventSource(),
 		Action:           s.Base + "/erase?" + values.Encode(),
 		ReadOnly:         s.guard.checkOperator(r),
@@ -89,19 +97,40 @@ func (s *source) previewErasure(w http.ResponseWriter, r *http.Request) error {
 	return s.render(w, r, status, "erase", frame{Title: "Erase stored data", Section: "erase", Source: s, Page: p})
 }
 
+// boundedPlan returns [erasable.ErrBudget] for a plan that needs too many requests.
+func (s *source) boundedPlan(ctx context.Context, q erasure.Query) (erasure.Plan, error) {
+	ctx, cancel := erasable.WithBudget(ctx, erasureRequests)
+	defer cancel()
+
+	plan, err := s.Eraser.Plan(ctx, q)
+	if errors.Is(context.Cause(ctx), erasable.ErrBudget) {
+		return erasure.Plan{}, erasable.ErrBudget
+	}
+	return plan, err
+}
+
+func tooLarge(p erasure.Plan) bool {
+	return len(p.Records)+len(p.Archived)+len(p.Pending) > shownErasures
+}
+
 // planErasure completes the page, and returns its status.
 func (s *source) planErasure(ctx context.Context, p *erasePage) int {
 	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()
 
-	plan, err := s.Eraser.Plan(ctx, p.Query)
+	plan, err := s.boundedPlan(ctx, p.Query)
 	_, invalid := errors.AsType[*erasure.QueryError](err)
 	switch {
 	case invalid:
 		p.Problem = "There is no preview: " + err.Error() + "."
 		return http.StatusBadRequest
+	case errors.Is(err, erasable.ErrBudget):
+		p.Problem = fmt.Sprintf("The preview needs more than %d store requests.", erasureRequests)
+		p.Command = s.Eraser.Command(p.Query)
+		return http.StatusUnprocessableEntity
 	case err != nil && ctx.Err() != nil:
-		p.Problem = "The preview took too long. Use the erase command, which has no time limit."
+		p.Problem = "The preview took too long."
+		p.Command = s.Eraser.Command(p.Query)
 		return http.StatusGatewayTimeout
 	case err != nil:
 		p.Problem = "There is no preview: " + s.explain(err)
@@ -113,6 +142,10 @@ func (s *source) planErasure(ctx context.Context, p *erasePage) int {
 	p.Rows = rows[:min(len(rows), shownErasures)]
 	p.Pending = pending[:min(len(pending), shownErasures)]
 	p.More = len(rows) - len(p.Rows)
+	if tooLarge(plan) {
+		p.Problem = fmt.Sprintf("This page erases at most %d records and archived items.", shownErasures)
+		p.Command = s.Eraser.Command(p.Query)
+	}
 
 	return http.StatusOK
 }
@@ -125,12 +158,19 @@ func (s *source) erase(w http.ResponseWriter, r *http.Request) error {
 
 	const success = "The stored content was erased. A repeat of a committed message is still a duplicate."
 	return s.operate(w, r, success, func(ctx context.Context, by deadletter.Command) error {
-		plan, err := s.Eraser.Plan(ctx, erasureQuery(r.URL.Query()))
+		query, previewed := erasureQuery(r.URL.Query()), r.PostForm.Get("target")
+		plan, err := s.boundedPlan(ctx, query)
 		switch {
+		case errors.Is(err, erasable.ErrBudget), tooLarge(plan):
+			return errors.New("nothing was erased, because there is too much for this page. Run:  " +
+				s.Eraser.Command(query))
 		case err != nil:
 			return err
 		case plan.Unknown():
-			return errors.New("nothing is stored for " + plan.Target.String())
+			return errors.New(plan.Absence())
+		case previewed != "" && previewed != plan.Target.Digest():
+			return errors.New("nothing was erased, because this now means " + plan.Target.Exactly() +
+				". Preview it again")
 		}
 
 		return s.Eraser.Erase(ctx, plan, by, r.PostForm.Get("abandon") == plan.PendingDigest())

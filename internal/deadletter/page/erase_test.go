@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -21,9 +22,15 @@ type oneHolding struct {
 	erasable.Store
 
 	erased atomic.Bool
+	// endless is true for a journal without an end, and pages counts the requests for it.
+	endless atomic.Bool
+	pages   atomic.Int64
 }
 
 func (s *oneHolding) Key(_ context.Context, _, id string) (*erasable.Holding, error) {
+	if strings.HasPrefix(id, "~") && !strings.HasPrefix(id, "~event.") && !strings.HasPrefix(id, "~3C") {
+		return nil, nil // a key of another kind
+	}
 	if s.erased.Load() {
 		return &erasable.Holding{DocumentID: id}, nil
 	}
@@ -35,7 +42,13 @@ func (s *oneHolding) Erase(context.Context, string, string) error {
 	return nil
 }
 
-func (*oneHolding) Journal(context.Context, func(json.RawMessage) error) (bool, error) {
+func (s *oneHolding) Journal(ctx context.Context, _ func(json.RawMessage) error) (bool, error) {
+	for s.endless.Load() {
+		if erasable.Spend(ctx) != nil {
+			return false, ctx.Err()
+		}
+		s.pages.Add(1)
+	}
 	return true, nil
 }
 
@@ -82,6 +95,29 @@ func TestErase_NeedsAnOperatorATokenAReasonAndAConfirmation(t *testing.T) {
 	require.Contains(t, body, "Done.")
 	require.True(t, w.holding.erased.Load())
 	require.Contains(t, w.journal.dump(), "erase done by Operator@example.org for ticket 1")
+}
+
+func TestErase_RefusesBeyondItsBudgetAndNamesTheCommand(t *testing.T) {
+	w, _ := startBehindProxy(t)
+	const path, command = "/erase?key=k1&caller=web", "orderworker erase --caller=web k1"
+
+	v := w.anonymous()
+	v.get("/login?role=Operator")
+	form := url.Values{"token": {v.token(path)}, "why": {"ticket 1"}, "confirm": {"yes"}, "target": {"another"}}
+	_, body := v.do(http.MethodPost, path, form, nil)
+	require.Contains(t, body, "Preview it again")
+
+	w.holding.endless.Store(true)
+	status, body := v.get(path)
+	require.Equal(t, http.StatusUnprocessableEntity, status)
+	require.Contains(t, body, command)
+	require.NotContains(t, body, `method="post"`)
+	require.EqualValues(t, 300, w.holding.pages.Load())
+
+	_, body = v.do(http.MethodPost, path, form, nil)
+	require.Contains(t, body, command)
+	require.EqualValues(t, 600, w.holding.pages.Load())
+	require.False(t, w.holding.erased.Load())
 }
 
 func TestErase_IsLinkedFromALookupForOperators(t *testing.T) {

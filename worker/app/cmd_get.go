@@ -62,11 +62,14 @@ from another command. For the ID of an outgoing message that was not found itsel
 sender, unless --kind is set. [[Without --partition-value, all partitions are searched, which needs
 permission to query.]]
 
+Write a composite key as the JSON array of its values, in the order of WORKER_KEY, such as
+'["e-7",2]'. Put a KEY that begins with a dash last, after --.
+
 A partition value, as KEY or as --partition-value without KEY, lists the messages and requests that
 are recorded in that partition.
 
-Exit codes: 0 a record is stored, 1 the store cannot be read, 2 invalid usage or configuration,
-4 nothing is stored (the timeline is still printed).`,
+Exit codes: 0 a record is stored (it may be only a claim), 1 the store cannot be read, 2 invalid
+usage or configuration, 4 nothing is stored (the timeline is still printed).`,
 		Example: sys.expandName("  {program} get 1042\n  {program} get 1042 -o json\n" +
 			"  {program} get k1 --caller web\n  {program} get M42 --partition-value 913\n" +
 			"  {program} get --partition-value 913 --newest-first"),
@@ -170,7 +173,14 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string, k
 		}
 	}
 
-	if absent {
+	// A store may show a released claim, although it counts as absent and so is not in the trace.
+	claim := inspection.Record.Claim
+	released := claim != nil && claim.Released && trace.Record == deadletter.Location{}
+	if released {
+		trace.Readable = deadletter.ReadableRecord(inspection.Record)
+		trace.Note = "Nothing is committed. Only a released claim is stored, whose attempt had no effect."
+	}
+	if absent || released {
 		trace.Gaps = append(trace.Gaps, c.migrationGaps()...)
 	}
 

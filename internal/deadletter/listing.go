@@ -3,6 +3,7 @@ package deadletter
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -179,7 +180,10 @@ var levelSeparators = []*regexp.Regexp{regexp.MustCompile(` */ *`), regexp.MustC
 // as they were sent may have stored digits as a string or as a number.
 func (t Tracer) partitionForms(text string) []string {
 	forms := []string{text}
-	if !t.PartitionSource.Verbatim() || strings.HasPrefix(text, "[") {
+
+	// A mistake in an array of several levels is reported. A single level may look like an array.
+	isArray := strings.HasPrefix(text, `["`) || strings.HasPrefix(text, "[") && json.Valid([]byte(text))
+	if !t.PartitionSource.Verbatim() || isArray && t.PartitionSource.Levels() > 1 {
 		return forms
 	}
 

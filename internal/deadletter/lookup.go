@@ -18,9 +18,9 @@ import (
 // key of the maximum length in which every byte is escaped.
 const MaxLookupBytes = 8192
 
-// maxReadableKeys bounds the keys that one readable ID may stand for, since both a key and a caller
-// can contain the word "from".
-const maxReadableKeys = 4
+// maxPhrases bounds the places at which a readable ID is split, since a key, a caller and a name can
+// themselves contain the phrases that join them.
+const maxPhrases = 16
 
 // A Lookup identifies the messages to trace.
 type Lookup struct {
@@ -129,12 +129,17 @@ func (t Tracer) readings(l Lookup) (all []reading, gaps []string) {
 		}
 
 		add(reading{value: text, documentIDs: t.documentIDs(l.keys(value))})
-		if !l.qualified() {
-			add(t.printedReading(text))
+		if l.qualified() {
+			continue
+		}
 
-			sender := t.senderReading(text)
-			sender.indirect = true
-			add(sender)
+		add(t.printedReading(text))
+		for _, r := range t.senderReadings(text) {
+			r.indirect = true
+			add(r)
+		}
+		if max(strings.Count(text, phraseFrom), strings.Count(text, phraseSentBy)) > maxPhrases {
+			gaps = append(gaps, "This ID can be read in too many ways, and not all were tried. Give the exact ID.")
 		}
 	}
 
@@ -219,7 +224,7 @@ func keysOf(text string) []identity.Key {
 
 	var keys []identity.Key
 	words := strings.Split(rest, phraseFrom)
-	for i := 1; i < len(words) && i <= maxReadableKeys; i++ {
+	for i := 1; i < len(words) && i <= maxPhrases; i++ {
 		value, source := strings.Join(words[:i], phraseFrom), strings.Join(words[i:], phraseFrom)
 		if isRequest {
 			source = requestSource + source
@@ -229,13 +234,13 @@ func keysOf(text string) []identity.Key {
 	return keys
 }
 
-// senderReading takes text as the ID of something that a commit has named, and seeks that commit.
-func (t Tracer) senderReading(text string) reading {
+// senderReadings take text as the ID of something that a commit has named, and seek that commit.
+func (t Tracer) senderReadings(text string) []reading {
 	if key, err := identity.ParseDocumentID(text); err == nil {
 		text = key.Value // the ID under which a worker would record an outgoing message
 	}
 	if d, ok := ParseDerivedID(text); ok {
-		return reading{documentIDs: []string{d.DocumentID}, partition: d.Partition, note: noteOnPart(d.Name)}
+		return []reading{{documentIDs: []string{d.DocumentID}, partition: d.Partition, note: noteOnPart(d.Name)}}
 	}
 
 	name, sender, ok := strings.Cut(text, phraseSentBy)
@@ -245,24 +250,24 @@ func (t Tracer) senderReading(text string) reading {
 			name, sender, ok = part, rest, true
 		}
 	}
-	if !ok {
-		return reading{}
-	}
 
 	// A readable ID lacks the partition and attempt that the sender's own ID may hold, so a chain of
-	// messages leads to its first.
-	for {
-		_, earlier, chained := strings.Cut(sender, phraseSentBy)
-		if !chained {
-			break
-		}
-		sender = earlier
+	// messages leads to its first. The key of that one may contain the phrase, so it can begin after
+	// any of them.
+	var senders []string
+	for ok {
+		senders = append(senders, sender)
+		_, sender, ok = strings.Cut(sender, phraseSentBy)
 	}
 
-	r := t.printedReading(sender)
-	r.documentIDs = distinct(append(t.documentIDs(Lookup{}.keys(sender)), r.documentIDs...))
-	r.note = noteOnPart(name)
-	return r
+	var all []reading
+	for _, sender := range senders[max(0, len(senders)-maxPhrases):] {
+		r := t.printedReading(sender)
+		r.documentIDs = distinct(append(t.documentIDs(Lookup{}.keys(sender)), r.documentIDs...))
+		r.note = noteOnPart(name)
+		all = append(all, r)
+	}
+	return all
 }
 
 func noteOnPart(name string) string {

@@ -82,6 +82,49 @@ func TestGet_SaysThatAReleasedClaimIsNoCommit(t *testing.T) {
 	require.Contains(t, output, "nothing is stored")
 	require.Contains(t, b.lookUp("ig"), "Nothing was found")
 
-	code, _ = b.get("ig", "--partition-value=A")
+	code, output = b.get("ig", "--partition-value=A")
 	require.Equal(t, exitOK, code, "scripts may rely on this code")
+	require.Regexp(t, `(?s)note +Nothing is committed\..*released`, output)
+	require.Contains(t, b.found("ig", "--partition-value=A").Note, "Nothing is committed")
+}
+
+func TestGet_ReadsAnIDThatContainsItsOwnPhrases(t *testing.T) {
+	t.Parallel()
+	b := openBoxOffice(t, testenv.Options{}, "key")
+	b.pay("b", `{}`)
+	b.pay("a, sent by b", `{}`)
+
+	for _, id := range []string{"Hop, sent by a, sent by b", "outbox of a, sent by b"} {
+		require.Equal(t, "a, sent by b", b.found(id, "--scan-limit=0").Readable)
+	}
+
+	for key, caller := range map[string]string{
+		"k, sent by l":                     "web",
+		"k":                                "a, sent by b",
+		"k" + strings.Repeat(" from l", 6): "web",
+	} {
+		b.book(caller, key, `{}`)
+		request := "request " + key + " from " + caller
+		require.Equal(t, request, b.found("Far, sent by Hop, sent by "+request, "--scan-limit=0").Readable)
+		require.Contains(t, b.lookUp("Hop, sent by "+request), "What happened to "+request+"?")
+	}
+
+	_, output := b.get(strings.Repeat("x, sent by ", 20)+"y", "--scan-limit=0")
+	require.Contains(t, output, "not all were tried")
+}
+
+func TestGet_FindsAPartitionThatLooksLikeAnArray(t *testing.T) {
+	t.Parallel()
+	b := openBoxOffice(t, testenv.Options{}, "string:body:/show")
+
+	for n, value := range []string{`["x",1]`, `["x"]`, `[7]`, `[]`, `[x`} {
+		id := fmt.Sprint("m", n)
+		b.pay(id, fmt.Sprintf(`{"show":%q}`, value))
+
+		listing := b.found("--partition-value", value).Listing
+		require.Equal(t, id, listing.Rows[0].Readable)
+		require.Equal(t, listing, b.found("--partition-value", listing.Value).Listing)
+		require.Equal(t, id, b.found(id, "--partition-value", value, "--scan-limit=0").DocumentID)
+		require.Contains(t, b.lookUp(value), ">"+id+"<")
+	}
 }

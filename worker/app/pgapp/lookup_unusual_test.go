@@ -30,6 +30,7 @@ func TestLookup_FindsUnusualKeysAndPartitions(t *testing.T) {
 
 	get := f.serve().get
 	for key, caller := range map[string]string{
+		"a, sent by b":           "c, sent by d",
 		"r2":                     strings.Repeat("L", 900),
 		strings.Repeat("é", 100): "web",
 		"7":                      strings.Repeat("c", 170), // the longest ID that is not hashed
@@ -41,7 +42,9 @@ func TestLookup_FindsUnusualKeysAndPartitions(t *testing.T) {
 			}))
 		require.NoError(t, err)
 
-		require.Contains(t, f.ok("get", key), "request "+key+" from "+caller)
+		readable := "request " + key + " from " + caller
+		require.Contains(t, f.ok("get", key), readable)
+		require.Contains(t, f.ok("get", "Hop, sent by "+readable), readable)
 		require.Contains(t, get("/lookup?key="+url.QueryEscape(key)), "verdict committed")
 	}
 

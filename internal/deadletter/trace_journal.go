@@ -1,0 +1,76 @@
+package deadletter
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+)
+
+func (s *search) searchJournal(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
+	defer cancel()
+
+	documentIDs := s.documentIDs()
+	anyOf := map[string][]string{"documentId": documentIDs, "replacedBy": documentIDs}
+	if s.Value != "" && s.Caller == "" {
+		anyOf["messageId"] = []string{s.Value}
+	} else if len(documentIDs) == 0 {
+		return
+	}
+
+	actions, truncated, err := Actions(ctx, s.Journal, Query{
+		From:  time.Now().AddDate(0, 0, -s.Settings.HistoryDays()),
+		Queue: s.Settings.Queue,
+		AnyOf: anyOf,
+		Most:  maxMatches,
+	})
+	if err != nil {
+		s.gap("The journal could not be read: %v", err)
+	}
+
+	if truncated {
+		s.gap("Only the newest %d journal entries are shown.", maxMatches)
+	}
+
+	for _, e := range actions {
+		inOriginal := mayBeSamePartition(s.Partition, e.Partition)
+		original := inOriginal && slices.Contains(documentIDs, e.DocumentID)
+		correction := mayBeSamePartition(s.Partition, e.ReplacedIn) && slices.Contains(documentIDs, e.ReplacedBy)
+		if !inOriginal && !correction {
+			continue
+		}
+
+		if e.DocumentID != "" && (original || inOriginal && s.Value != "" && e.MessageID == s.Value) {
+			s.locate(cmp.Or(s.Partition, e.Partition), e.DocumentID)
+		}
+		if correction {
+			s.locate(cmp.Or(s.Partition, e.ReplacedIn), e.ReplacedBy)
+		}
+		s.add(actionEvent(e, original || !correction))
+	}
+}
+
+// actionEvent describes an action. ofOriginal is false if only the message's correction is sought.
+func actionEvent(e Entry, ofOriginal bool) Event {
+	event := Event{At: e.At, Stage: StageAction, Entry: &e, partition: e.Partition}
+	event.Detail = fmt.Sprintf("%s by %s: %q. Result: %s.", e.Title(), e.Actor, e.Why, e.Status())
+
+	if e.Reason != "" && e.Origin == "" {
+		event.Detail += fmt.Sprintf(" Message %d had been dead-lettered as %s.", e.Sequence, e.Reason)
+	}
+
+	switch {
+	case e.State != Done:
+	case e.Action == Discard:
+		event.Stage = StageDiscarded
+	case e.moved():
+		event.Detail += fmt.Sprintf(" The corrected message is stored as %s.", Location{e.ReplacedIn, e.ReplacedBy})
+		if ofOriginal {
+			event.Stage = StageReplaced
+		}
+	}
+
+	return event
+}

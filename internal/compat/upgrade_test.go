@@ -26,7 +26,7 @@ func TestUpgrade(t *testing.T) {
 		})
 		if rolling {
 			t.Run(release+"/erased", func(t *testing.T) {
-				d, order := deploy(t, old).on("records", separateRecords...), messages(withLines, "e1", "e1")
+				d, order := deploy(t, old).on("records", separateRecords...), messages(withLines, "e1")
 				d.process(order)
 				require.Contains(t, d.upgraded().run("", "erase e1 --execute"+audit), "Erased the content")
 

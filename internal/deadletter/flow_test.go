@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -84,7 +85,8 @@ type flowWorld struct {
 	queues    map[string]*flowQueues
 	admission map[string]admission.Config
 	// sent holds the latest message with each subject.
-	sent map[string]*azservicebus.ReceivedMessage
+	sent    map[string]*azservicebus.ReceivedMessage
+	sending sync.Mutex // destinations are sent to concurrently
 }
 
 func newFlowWorld(t *testing.T) *flowWorld {
@@ -103,6 +105,9 @@ func (w *flowWorld) Send(_ context.Context, to string, messages []*azservicebus.
 	if to == "down" {
 		return errors.New("it is disabled")
 	}
+
+	w.sending.Lock()
+	defer w.sending.Unlock()
 
 	for _, m := range messages {
 		w.sent[*m.Properties.Subject] = &azservicebus.ReceivedMessage{

@@ -26,11 +26,12 @@ func TestRoutes_StayInServiceDuringADownstreamOutage(t *testing.T) {
 
 	for routes, want := range map[string]string{"127.0.0.1:0": "200 OK", "off": "503 Service Unavailable"} {
 		d, address := newDeployment(t), vacantAddress(t)
-		d.Work(p, "--health-address", address, "--http-address", routes)
+		w := d.Work(p, "--health-address", address, "--http-address", routes)
 		d.Send("m1", `{}`)
 
 		awaitResponse(t, address, "/readyz", `"part":"handler"`)
 		require.Contains(t, fetch(address, "/readyz"), want+` {"ready":false`)
+		w.Stop() // while the broker is still there to take the message back
 	}
 }
 

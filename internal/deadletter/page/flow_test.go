@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,20 +17,26 @@ import (
 )
 
 // keptMessages is a Sender that keeps the messages by subject.
-type keptMessages map[string]*azservicebus.AMQPAnnotatedMessage
+type keptMessages struct {
+	mu        sync.Mutex
+	bySubject map[string]*azservicebus.AMQPAnnotatedMessage
+}
 
-func (k keptMessages) Send(_ context.Context, _ string, messages []*azservicebus.AMQPAnnotatedMessage) error {
+func (k *keptMessages) Send(_ context.Context, _ string, messages []*azservicebus.AMQPAnnotatedMessage) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
 	for _, m := range messages {
-		k[*m.Properties.Subject] = m
+		k.bySubject[*m.Properties.Subject] = m
 	}
 	return nil
 }
 
-func (keptMessages) Close(context.Context) error { return nil }
+func (*keptMessages) Close(context.Context) error { return nil }
 
 // seedFlow commits a request whose messages end in a dead letter, three levels down.
 func (w *fixture) seedFlow() {
-	sent := keptMessages{}
+	sent := &keptMessages{bySubject: map[string]*azservicebus.AMQPAnnotatedMessage{}}
 	config := worker.Config{
 		Claim:  worker.ClaimConfig{Lease: time.Minute, OnceOnly: true},
 		Outbox: worker.OutboxConfig{Sender: sent, Destinations: []string{"orders", "mail"}, UUIDs: true},
@@ -53,7 +60,7 @@ func (w *fixture) seedFlow() {
 	require.NoError(w.t, err)
 
 	encoded := func(subject string) []byte {
-		m := sent[subject]
+		m := sent.bySubject[subject]
 		b, err := message(m.Properties.MessageID.(string), `{}`, m.ApplicationProperties).MarshalBinary()
 		require.NoError(w.t, err)
 		return b

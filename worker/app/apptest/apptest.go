@@ -33,6 +33,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -121,7 +122,7 @@ func (e *Env) Command(p app.Program, stdin string, args ...string) (code int, st
 	return code, out.String(), errs.String()
 }
 
-func (e *Env) process(p app.Program, args []string, stdout, stderr *bytes.Buffer) app.Process {
+func (e *Env) process(p app.Program, args []string, stdout, stderr io.Writer) app.Process {
 	environ := slices.Clone(e.environ)
 	if !usesDefaultStore(p) { // it would warn of each variable
 		environ = slices.DeleteFunc(environ, func(pair string) bool {
@@ -145,7 +146,7 @@ func usesDefaultStore(p app.Program) bool {
 // A Worker is a program running in the test process.
 type Worker struct {
 	cancel         context.CancelFunc
-	stdout, stderr bytes.Buffer
+	stdout, stderr lockedBuffer // a call that hangs can still log after the worker has returned
 	done           chan struct{}
 }
 
@@ -174,7 +175,7 @@ func (e *Env) Work(p app.Program, flags ...string) *Worker {
 func (w *Worker) Stop() map[string]int {
 	w.cancel()
 	<-w.done
-	return counts(w.stdout.Bytes())
+	return counts([]byte(w.stdout.String()))
 }
 
 // WaitUntilSettled waits until every message is completed or dead-lettered. It fails the test if

@@ -10,6 +10,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"github.com/orderworker/orderworker/internal/checked"
 	"github.com/orderworker/orderworker/worker/internal/steps"
 	"github.com/orderworker/orderworker/worker/reason"
 )
@@ -44,6 +45,9 @@ func (p *Pipeline) ResolveStep(
 	t, preview := p.preview(ctx, m)
 	if preview.Judgement != ClaimExpired {
 		return preview
+	}
+	if outdated := checked.Outdated(checked.Attempt(ctx), preview.Outcome.Existing.Claim.Number); outdated != "" {
+		return invalidFinding(preview, outdated)
 	}
 
 	return t.resolve(ctx, m, preview, step, done, outcome)

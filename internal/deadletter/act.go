@@ -136,7 +136,7 @@ func (a *attempt) allowed(ctx context.Context) bool {
 		return a.setResult(Refused, offer.Refused+" If it was given a new key on purpose, add --new-key.")
 	case offer.Refused != "":
 		return a.setResult(Refused, offer.Refused)
-	case a.step.Action == Resolve && !a.identifiesStep(ctx):
+	case a.step.Action == Resolve && !a.identifiesCall(ctx):
 		return false
 	case offer.Again && !a.Command.Choice.Again && !l.replaced: // a replaced message always shows that warning
 		return a.setResult(Refused, offer.Warning+" Add --accept-warning --apply-again to continue.")
@@ -210,14 +210,7 @@ func (a *attempt) effect(ctx context.Context) bool {
 		return a.resolve(ctx)
 	}
 
-	// A discard has no effect other than the removal.
-	if archive := a.Command.Archive; archive != nil {
-		if err := archive(a.item.DeadLetter); err != nil {
-			return a.setResult(Broken, "Nothing was done because the message could not be archived: "+err.Error())
-		}
-	}
-
-	return a.setResult(Discarded, "")
+	return a.discard(ctx)
 }
 
 // reprocess runs the worker's pipeline on a message.

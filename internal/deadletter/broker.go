@@ -52,6 +52,8 @@ type Pipeline interface {
 	Process(ctx context.Context, m *azservicebus.ReceivedMessage) worker.Result
 	// ResolveStep records a finding in a claim that has expired.
 	ResolveStep(ctx context.Context, m *azservicebus.ReceivedMessage, step string, done bool, outcome []byte) worker.Result
+	// LeaveClaim marks an expired claim as needing an operator.
+	LeaveClaim(ctx context.Context, m *azservicebus.ReceivedMessage) worker.Result
 	// Lookup returns a message's key and record, even if its body is invalid. It returns a
 	// [*reason.Refusal] if there is no key, and [worker.ErrNotFound] if nothing is stored.
 	Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) (identity.Key, worker.Record, error)

@@ -86,6 +86,8 @@ func ParseTTL(text string) (TTL, error) {
 
 // A Resolution is the operator's finding about an interrupted external call.
 type Resolution struct {
+	// Attempt is the number of the attempt that was checked, or zero for whichever is in doubt.
+	Attempt int
 	// Step names the call. It may be empty if no other can be meant.
 	Step string
 	// Done is true if the call succeeded. Outcome is then its result as JSON.

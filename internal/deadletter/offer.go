@@ -81,6 +81,9 @@ func OfferOf(a Action, l *DeadLetter, v Verdict, s Settings, c Choice, now time.
 		if o.Warning == "" && o.Refused == "" && !v.Kind.processed() {
 			o.Warning = "This message may never have been applied."
 		}
+		if v.leftSteps != "" {
+			o.warn(v.leftSteps)
+		}
 		if v.placements.mayHaveCalled(l, s) {
 			o.Warning = strings.TrimPrefix(o.Warning, discardsUnapplied) // it may have had an effect
 			o.warn(discardsCorrection)

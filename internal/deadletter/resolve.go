@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/checked"
 	"github.com/orderworker/orderworker/internal/terms"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -47,8 +48,12 @@ func claimAdvice(m worker.Message, claim worker.Record, t terms.Terms) string {
 		t.Fill("If you resolve it as done, the handler continues with your result and stores its [[documents]].")
 }
 
-// identifiesStep checks that the attempt's finding is about a known step.
-func (a *attempt) identifiesStep(ctx context.Context) bool {
+// identifiesCall checks that the finding is about the claim's latest attempt and a known step.
+func (a *attempt) identifiesCall(ctx context.Context) bool {
+	if outdated := checked.Outdated(a.Command.Choice.Resolution.Attempt, a.item.Verdict.Attempt); outdated != "" {
+		return a.setResult(Refused, outdated)
+	}
+
 	at := Location{a.entry.Partition, a.item.DocumentID}
 	ambiguity, err := a.stepAmbiguity(ctx, at, a.Command.Choice.Resolution.Step, a.item.Verdict.PendingSteps)
 	switch {
@@ -96,13 +101,22 @@ func (a *attempt) resolvedStep() string {
 	return step
 }
 
-// resolve settles a claim. The pipeline rechecks that the claim has expired, and the step.
+// resolve settles a claim. The pipeline rechecks that the claim has expired, the attempt and
+// the step.
 func (a *attempt) resolve(ctx context.Context) bool {
 	found, step := a.Command.Choice.Resolution, a.resolvedStep()
 	m := a.item.DeadLetter.Received()
+	latest := a.item.Verdict.Attempt
+	ctx = checked.About(ctx, latest)
 	result := a.pipeline.ResolveStep(context.WithoutCancel(ctx), m, step, found.Done, found.Outcome)
 	a.out.RetryAfter = result.RetryAfter
 	cleared := !found.Done && result.Cause == 0 && result.Judgement == 0
+
+	// A second finding from a fresh check looks the same as an outdated one, so it cannot be refused.
+	if cleared && found.Attempt == 0 && latest > 1 {
+		a.notice = fmt.Sprintf("Without --attempt, this finding applies to attempt %d. If you checked before that "+
+			"attempt, check again before you reprocess.", latest)
+	}
 
 	switch {
 	case found.Done && result.Committed() && result.HandlerRuns > 0:

@@ -253,3 +253,41 @@ func TestResolve_SeveralStepsNeedOneFindingEach(t *testing.T) {
 		require.Equal(t, []string{"charge"}, w.list(deadletter.Filter{})[0].Verdict.PendingSteps)
 	})
 }
+
+func TestResolve_RefusesFindingForEarlierAttempt(t *testing.T) {
+	for _, step := range []string{"", "charge"} {
+		inBubble(t, setup{}, func(t *testing.T, w *fixture) {
+			next := inDoubt
+			if step != "" {
+				next = calling(t.Context(), false, step)
+			}
+			w.claims(t, &next)
+			m, letter := w.claimedLetter(t)
+
+			notDone, done := resolveStep(step, false, ""), resolveStep(step, true, `1`)
+			notDone.Choice.Resolution.Attempt, done.Choice.Resolution.Attempt = 1, 1
+			require.Equal(t, deadletter.Freed, w.act(notDone, letter)[0].Result)
+			w.act(command(deadletter.Reprocess), letter)
+
+			for _, outdated := range []deadletter.Command{notDone, done} {
+				out := w.act(outdated, letter)[0]
+				require.Equal(t, deadletter.Refused, out.Result)
+				require.Contains(t, out.Detail, "Attempt 2 is in doubt now, not attempt 1")
+			}
+
+			out := w.act(resolve(false, ""), letter)[0]
+			require.Equal(t, deadletter.Freed, out.Result, "a script need not name the attempt")
+			require.Contains(t, out.Detail, "applies to attempt 2")
+			w.act(command(deadletter.Reprocess), letter)
+
+			// A whole attempt passes between the review's check and the write.
+			w.review = deadletter.NewReviewer(w.broker(), takeoverPipeline{w.pipeline, func() {
+				w.pipeline.Resolve(t.Context(), m, false, nil)
+				w.pipeline.Process(t.Context(), m)
+			}}, w.journal, w.settings)
+			notDone.Choice.Resolution.Attempt = 3
+			require.Contains(t, w.act(notDone, letter)[0].Detail, "Attempt 4 is in doubt now")
+			require.True(t, w.storedClaim(t).Resolvable())
+		})
+	}
+}

@@ -63,6 +63,8 @@ type Settings struct {
 	ArchiveRetention time.Duration
 	// Commands maps program names to their command lines, where the two differ.
 	Commands map[string]string
+	// Suggest, if set, returns the command line for a claims command with an argument and flags.
+	Suggest func(command, argument string, flags ...string) string
 	// Queue is the entity path, such as "orders".
 	Queue string
 	// Scope determines where messages and their inbox records are.
@@ -133,6 +135,8 @@ type Verdict struct {
 	Gone bool
 	// Resumable is true, for ClaimExpired, if every external call of the attempt has its result.
 	Resumable bool
+	// Attempt is the number of the claim's latest attempt, for ClaimExpired.
+	Attempt int
 	// PendingSteps names the calls of the attempt that have no result.
 	PendingSteps []string
 	// Obstacle is why reprocessing is expected to fail again, for NeverApplied and ClaimExpired.
@@ -166,6 +170,8 @@ type Verdict struct {
 	claimed bool
 	// abandoned is true, for Conflict, if an operator has abandoned the other content.
 	abandoned bool
+	// leftSteps says what a discard leaves in the claim, for ClaimExpired with steps.
+	leftSteps string
 	// placements is set by [Reviewer.WithCorrections].
 	placements placements
 	terms      terms.Terms
@@ -220,6 +226,12 @@ func decide(l *DeadLetter, r worker.Result, s Settings, now time.Time) Verdict {
 		v.claimed = v.Kind == Conflict && e.Claim != nil
 		v.abandoned = v.Kind == Conflict && Abandoned(*e)
 		v.PendingSteps = pendingSteps(*e)
+		if v.Kind == ClaimExpired && e.Claim != nil {
+			claim := claimOf(*e)
+			claim.Partition = cmp.Or(claim.Partition, r.Commit.PartitionKey())
+			v.Attempt = e.Claim.Number
+			v.leftSteps = s.leftSteps(claim)
+		}
 		if Abandoned(*e) {
 			v.CommittedAt = time.Time{}
 		}

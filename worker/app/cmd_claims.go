@@ -197,27 +197,8 @@ func (r *review) writeClaims(out io.Writer, claims []deadletter.Claim) {
 		}
 
 		writeFields(out, fields)
-		fmt.Fprintln(out, r.suggestResolve(c))
+		fmt.Fprintln(out, r.Settings().ClaimCommand(c))
 	}
-}
-
-// suggestResolve returns the command for a claim's first call in doubt, or else the one that closes
-// it. It fits no later attempt.
-func (r *review) suggestResolve(c deadletter.Claim) string {
-	flags := fmt.Sprintf("--attempt=%d", c.Claim.Number)
-	if step := c.PendingStep(); step != "" {
-		flags += " --step=" + deadletter.ShellWord(step)
-	}
-	if c.Partition != c.DocumentID && !r.config.Place.Unpartitioned {
-		flags += " --partition-value=" + deadletter.ShellWord(c.Partition)
-	}
-
-	verb, finding := "resolve", "--as FINDING --reason REASON"
-	if c.Closable() {
-		verb, finding = "close", "--as ENDING --reason REASON"
-	}
-
-	return r.config.suggestFor("claims "+verb, c.DocumentID, flags, finding)
 }
 
 type resolveFlags struct {
@@ -271,9 +252,13 @@ func (f *resolveFlags) bind(flags *pflag.FlagSet) {
 	flags.StringVar(&f.query.Caller, "caller", "", "the caller of the request whose key is KEY")
 	flags.StringVar(&f.query.Partition, "partition-value", "",
 		"the value for WORKER_PARTITION; without it, the claims are searched")
-	flags.Var(flagvalue.Int(&f.attempt, 0, flagvalue.MaxInt), "attempt",
-		"the attempt that you checked; refuses if there has been another")
+	bindAttempt(flags, &f.attempt)
 	bindAuditFlags(flags, &f.by)
+}
+
+func bindAttempt(flags *pflag.FlagSet, attempt *int) {
+	flags.Var(flagvalue.Int(attempt, 0, flagvalue.MaxInt), "attempt",
+		"the attempt that you checked; refuses if there has been another")
 }
 
 func (f *resolveFlags) parse(sys system) (err error) {

@@ -81,11 +81,15 @@ dropped, dead-lettered again or delivered to other subscribers. Prefer reprocess
 	deadletter.Discard: {
 		short: "Archive and remove dead letters without processing them",
 		long: `Discarding a message that was not applied needs --accept-warning. Each message is archived in the
-[[container]], for restore, and in a local file, for import.`,
+[[container]], for restore, and in a local file, for import.
+
+A claim keeps its completed steps, and a duplicate continues with their results. Before you undo a
+call, as by a refund, run claims close.`,
 	},
 	deadletter.Resolve: {
 		short: "Record whether the external call of an interrupted attempt succeeded",
-		long: `Check the external system first; show prints the idempotency key to look for.
+		long: `Check the external system first; show prints the idempotency key to look for, and the --attempt
+to give. Without that, a finding also applies to an attempt that was made after your check.
 
 --as not-done releases the claim, so the message can be reprocessed. --as done records --outcome as
 the call's result and removes the dead letter. A handler that uses worker.Once then continues and
@@ -98,6 +102,7 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 	t.Command.Action = a
 	choice := &t.Command.Choice
 	var found, outcome, step string
+	var attempt int
 	var iKnow bool
 	c := &cobra.Command{
 		Use:   string(a) + " SEQUENCE...",
@@ -120,6 +125,7 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 					return usageErrorf("--as, --outcome: %w", err)
 				}
 				choice.Resolution.Step = step
+				choice.Resolution.Attempt = attempt
 			}
 
 			for _, n := range slices.Sorted(maps.Keys(numbers)) {
@@ -144,6 +150,7 @@ func newDeadletterAct(sys system, a deadletter.Action) *cobra.Command {
 		c.Flags().
 			StringVar(&outcome, "outcome", "", "with --as done, the call's result as text or JSON")
 		c.Flags().StringVar(&step, "step", "", "the worker.Once step that you checked; needed if another could be meant")
+		bindAttempt(c.Flags(), &attempt)
 	case deadletter.Discard:
 		c.Flags().
 			StringVar(&choice.Program, "program", "", "discard this other program's messages unchecked; needs --i-know")

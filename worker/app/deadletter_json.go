@@ -27,6 +27,7 @@ type messageJSON struct {
 	CommittedAt time.Time           `json:"committedAt,omitzero"`
 	Outcome     json.RawMessage     `json:"outcome,omitempty"`
 	Differences []deadletter.Change `json:"differences,omitempty"`
+	Attempt     int                 `json:"attempt,omitempty"`
 	First       deadletter.Action   `json:"firstAction"`
 	Notices     []string            `json:"notices,omitempty"`
 	Offers      []offerJSON         `json:"actions,omitempty"`
@@ -78,6 +79,7 @@ func (r *review) describe(item deadletter.Item) messageJSON {
 		StoredHash:  v.StoredHash,
 		ArrivedHash: v.ArrivedHash,
 		CommittedAt: v.CommittedAt,
+		Attempt:     v.Attempt,
 		First:       v.First(),
 		Outcome:     v.Outcome,
 	}

@@ -266,6 +266,7 @@ func (r *review) showOffers(out io.Writer, m messageJSON, hasStored bool) {
 		}
 
 		if o.Action == deadletter.Resolve {
+			flags = fmt.Sprintf(" --attempt=%d", m.Attempt) + flags
 			command(o.Action, " --as not-done"+flags)
 			flags = ` --as done --outcome '{"...":"..."}'` + flags
 		}

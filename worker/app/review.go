@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -179,6 +180,7 @@ func (c config) reviewSettings(sys system, forwarded bool) deadletter.Settings {
 	s.Owners = c.history.Programs()
 	s.OverlapUntil = c.overlapUntil()
 	s.Commands = sys.commands()
+	s.Suggest = c.withoutReviewFlags().suggestFor
 	s.Queue = c.Broker.Queue
 	s.Lock = c.Worker.LockDuration
 	s.RequiresSession = c.Worker.Sessions
@@ -190,6 +192,12 @@ func (c config) reviewSettings(sys system, forwarded bool) deadletter.Settings {
 	}
 
 	return s
+}
+
+// withoutReviewFlags drops the flags that [newReview] has added, which only deadletter commands have.
+func (c config) withoutReviewFlags() config {
+	c.given, _, _ = strings.Cut(strings.TrimSuffix(c.given, " --forwarded"), " --moved-from=")
+	return c
 }
 
 // explain adds advice to a broker error.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -134,6 +135,14 @@ func commandOf(r *http.Request, action deadletter.Action) (c deadletter.Command,
 	}
 	if err != nil {
 		return c, badRequest("Go back and correct the form: " + err.Error() + ".")
+	}
+
+	if action == deadletter.Resolve {
+		attempt, err := strconv.Atoi(r.PostForm.Get("attempt"))
+		if err != nil || attempt < 1 {
+			return c, badRequest("The form does not name the attempt. Go back and reload the page.")
+		}
+		c.Choice.Resolution.Attempt = attempt
 	}
 
 	return c, nil

@@ -128,18 +128,13 @@ func (s *source) actOnClaim(w http.ResponseWriter, r *http.Request, act claimAct
 		return err
 	}
 
-	attempt, err := strconv.Atoi(r.PostForm.Get("attempt"))
-	if err != nil || attempt < 1 {
-		return badRequest("The form does not name the attempt. Go back and reload the claim.")
-	}
-
 	ctx, cancel := s.actionContext()
 	defer cancel()
 
 	var next string
 	claim, err := s.Claims.Find(ctx, claimQueryOf(r))
 	if err == nil {
-		next, err = act(ctx, claim, attempt, by)
+		next, err = act(ctx, claim, by.Choice.Resolution.Attempt, by)
 	}
 
 	p := outcomePage{Summary: "Done. " + next, OK: err == nil, Why: by.Why}

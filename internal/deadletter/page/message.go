@@ -52,6 +52,8 @@ type offer struct {
 	deadletter.Offer
 	Path    string
 	Verdict deadletter.Kind
+	// Attempt is the attempt that a resolution is about.
+	Attempt int
 	// Steps are the calls that a resolution may be about.
 	Steps []string
 	// NeedsTTL is true if the form must ask for a new time to live.
@@ -225,7 +227,8 @@ func (s *source) offers(ctx context.Context, p messagePage) []offer {
 
 // offerWithFields returns an action with the fewest extra fields that make it available.
 func (s *source) offerWithFields(action deadletter.Action, p messagePage) offer {
-	o := offer{Path: p.Path, Verdict: p.Item.Verdict.Kind, Steps: p.Item.Verdict.PendingSteps}
+	v := p.Item.Verdict
+	o := offer{Path: p.Path, Verdict: v.Kind, Attempt: v.Attempt, Steps: v.PendingSteps}
 	ttl := deadletter.TTL(time.Hour)
 
 	for _, c := range []deadletter.Choice{
@@ -235,7 +238,7 @@ func (s *source) offerWithFields(action deadletter.Action, p messagePage) offer 
 		{NewTTL: ttl, UnknownProgram: true},
 	} {
 		c.Restoring = p.Archived
-		o.Offer = deadletter.OfferOf(action, p.Item.DeadLetter, p.Item.Verdict, s.Settings(), c, time.Now())
+		o.Offer = deadletter.OfferOf(action, p.Item.DeadLetter, v, s.Settings(), c, time.Now())
 		o.NeedsTTL = c.NewTTL > 0
 		o.NeedsProgram = c.UnknownProgram
 		if o.Refused == "" {

@@ -220,6 +220,16 @@ func TestAct_ResolvesClaim(t *testing.T) {
 
 	form.Set("found", "not-done")
 	_, body = v.do(http.MethodPost, "/messages/1/resolve", form, nil)
+	require.Contains(t, body, "does not name the attempt")
+
+	_, body = v.get("/messages/1")
+	require.Contains(t, body, `name="attempt" value="1"`)
+	form.Set("attempt", "2")
+	_, body = v.do(http.MethodPost, "/messages/1/resolve", form, nil)
+	require.Contains(t, body, "not attempt 2")
+
+	form.Set("attempt", "1")
+	_, body = v.do(http.MethodPost, "/messages/1/resolve", form, nil)
 	require.Contains(t, body, "recorded as not done")
 	require.Contains(t, body, "still in the dead-letter queue")
 	form.Set("found", "done")

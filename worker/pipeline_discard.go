@@ -1,0 +1,32 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+)
+
+// LeaveClaim marks the expired claim of a message that is about to be discarded as
+// [AwaitingOperator], because no queue will account for its calls. The steps are kept, so a later
+// attempt continues with them. The result then has neither a Cause nor a Judgement.
+//
+// For any other message it changes nothing and returns the result of [Pipeline.Preview].
+func (p *Pipeline) LeaveClaim(ctx context.Context, m *azservicebus.ReceivedMessage) Result {
+	t, preview := p.preview(ctx, m)
+	if preview.Judgement != ClaimExpired {
+		return preview
+	}
+
+	t.lookedUp()
+	t.inheritClaim()
+
+	expired := preview.Outcome.Existing
+	claim := ClaimRecord{
+		Number:       expired.Claim.Number,
+		DeadLettered: expired.Claim.DeadLettered,
+		Awaiting:     AwaitingOperator,
+		Origin:       expired.Claim.Origin,
+		ETag:         expired.Claim.ETag,
+	}
+	return t.export(t.storeExpired(ctx, claim, expired.history()))
+}

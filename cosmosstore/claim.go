@@ -24,6 +24,7 @@ type claimMember struct {
 	Released     bool            `json:"released,omitempty"`
 	DeadLettered bool            `json:"deadLettered,omitempty"`
 	Awaiting     worker.Awaiting `json:"awaiting,omitempty"`
+	WaitingSince time.Time       `json:"waitingSince,omitzero"`
 	OnceOnly     bool            `json:"onceOnly,omitempty"`
 	Steps        []stepMember    `json:"steps,omitempty"`
 	Origin       originMember    `json:"origin,omitzero"`
@@ -76,6 +77,7 @@ func (d document) claim(request map[string]json.RawMessage, now time.Time) *work
 		Released:     m.Released,
 		DeadLettered: m.DeadLettered,
 		Awaiting:     m.Awaiting,
+		WaitingSince: m.WaitingSince,
 		OnceOnly:     m.OnceOnly,
 		Origin:       admission.Origin(m.Origin),
 		ETag:         d.etag(),

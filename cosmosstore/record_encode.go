@@ -89,6 +89,7 @@ func (r *requestMember) addRecord(c worker.Commit, state string) {
 			Released:     c.Claim.Released,
 			DeadLettered: c.Claim.DeadLettered,
 			Awaiting:     c.Claim.Awaiting,
+			WaitingSince: c.Claim.WaitingSince,
 			OnceOnly:     c.Claim.OnceOnly,
 			Steps:        encodeSteps(c.Steps),
 			Origin:       originMember(c.Claim.Origin),

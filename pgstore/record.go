@@ -47,6 +47,7 @@ type storedClaim struct {
 	LeaseSeconds int64           `json:"leaseSeconds"`
 	DeadLettered bool            `json:"deadLettered,omitempty"`
 	Awaiting     worker.Awaiting `json:"awaiting,omitempty"`
+	WaitingSince time.Time       `json:"waitingSince,omitzero"`
 	OnceOnly     bool            `json:"onceOnly,omitempty"`
 }
 
@@ -100,6 +101,7 @@ func (s *Store) claimedRow(c worker.Commit, claim worker.ClaimRecord, version st
 		LeaseSeconds: int64(claim.Lease / time.Second),
 		DeadLettered: claim.DeadLettered,
 		Awaiting:     claim.Awaiting,
+		WaitingSince: claim.WaitingSince,
 		OnceOnly:     claim.OnceOnly,
 	}
 
@@ -247,6 +249,7 @@ func scanRecord(id string, row pgx.Row) (*worker.Record, error) {
 		Released:     released,
 		DeadLettered: stored.Claim.DeadLettered,
 		Awaiting:     stored.Claim.Awaiting,
+		WaitingSince: stored.Claim.WaitingSince,
 		OnceOnly:     stored.Claim.OnceOnly,
 		ETag:         *version,
 		Since:        written.UTC(),

@@ -144,6 +144,9 @@ type ClaimRecord struct {
 	// Awaiting says who is expected to continue the claim. In a store that does not keep it, operators
 	// are shown every request with a completed step and no recent attempt.
 	Awaiting Awaiting
+	// WaitingSince is the Since of the first attempt that left calls for a retry, or zero if that is
+	// this one. In a store that does not keep it, each retry postpones showing the claim to operators.
+	WaitingSince time.Time
 	// OnceOnly is true if the record's steps account for every external call, even if it has none.
 	OnceOnly bool
 	// Origin is set if a migration has moved the claim. In a store that does not keep it, a claim in

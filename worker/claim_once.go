@@ -97,6 +97,7 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 	}
 
 	result, err := u.step(ctx, name, func() (any, error) { return fn(oncestep.With(ctx, name)) })
+	u.steps.last.Store(name)
 	u.steps.latest.Store(err == nil)
 	if err != nil {
 		return value, err
@@ -132,7 +133,7 @@ func OnceResult[T any](ctx context.Context, m Message, name string) (value T, do
 		return value, false, stepInDoubt(name)
 	}
 
-	u.steps.consulted.Store(true)
+	u.steps.consulted.Store(name, true)
 	value, err = decodeResult[T](ledger, name, step.Result)
 	return value, err == nil, err
 }

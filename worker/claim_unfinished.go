@@ -2,7 +2,10 @@ package worker
 
 import (
 	"errors"
+	"slices"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/orderworker/orderworker/worker/internal/steps"
 	"github.com/orderworker/orderworker/worker/reason"
@@ -33,8 +36,31 @@ type stepUse struct {
 	called atomic.Bool
 	// latest is true while nothing has followed a step's result: no read and no failed step.
 	latest atomic.Bool
-	// consulted is true once [OnceResult] has returned a result.
-	consulted atomic.Bool
+	// last is the name of the step for which [Once] has returned last.
+	last atomic.Value
+	// consulted has the names of the steps whose result [OnceResult] has returned.
+	consulted sync.Map
+}
+
+// unconsulted returns the names of the steps that the run has not read with [OnceResult]. The result
+// of a step stands for those within it.
+func (s *stepUse) unconsulted(all []steps.Step) (names []string) {
+	within := map[string]string{}
+	for _, step := range all {
+		within[step.Name] = step.Within
+	}
+
+	for _, step := range all {
+		read := false
+		for name, depth := step.Name, 0; !read && name != "" && depth < steps.Max; depth++ {
+			_, read = s.consulted.Load(name)
+			name = within[name]
+		}
+		if !read {
+			names = append(names, step.Name)
+		}
+	}
+	return names
 }
 
 // knownCalls is what a transaction has learned about the external calls for its key.
@@ -50,6 +76,18 @@ type knownCalls struct {
 func (t *transaction) inheritCalls(expired *Record) {
 	t.calls.History = expired.history()
 	t.calls.accepted = t.calls.accepted || expired.Claim.Awaiting == AwaitingOperator
+}
+
+// waitingSince returns [ClaimRecord.WaitingSince] for the claim that takes over an expired one.
+func (t *transaction) waitingSince(expired *Record) time.Time {
+	switch c := expired.Claim; {
+	case !t.unqueued, len(expired.Steps) == 0, c.Awaiting == AwaitingNothing:
+		return time.Time{}
+	case c.WaitingSince.IsZero():
+		return c.Since
+	default:
+		return c.WaitingSince
+	}
 }
 
 // noteCalls notes the calls after a claimed run. res is nil if the run has prepared a commit.
@@ -84,6 +122,18 @@ func (t *transaction) answersSteps(res *result) bool {
 		return false
 	}
 
-	// The order of statements and steps is not known, so any use of the transaction counts as a read.
-	return u.steps.consulted.Load() || u.steps.latest.Load() && !u.txState.Open && !t.calls.accepted
+	open := u.steps.unconsulted(t.calls.Steps)
+	if len(open) == 0 {
+		return len(t.calls.Steps) > 0
+	}
+
+	// The rejection itself answers only the latest step.
+	last, _ := u.steps.last.Load().(string)
+	if !u.steps.latest.Load() || !slices.Equal(open, []string{last}) {
+		return false
+	}
+
+	// After consulted steps it is their compensation. Otherwise any use of the transaction counts as a
+	// read, because the order of statements and steps is not known.
+	return len(t.calls.Steps) > 1 || !u.txState.Open && !t.calls.accepted
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,13 +33,21 @@ func TestCommit_MarksCallsWithoutCommit(t *testing.T) {
 		return reading(ctx, m)
 	}
 
+	consult := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, _, err := worker.OnceResult[int](ctx, m, "charge")
+		return worker.Effects{}, err
+	}
+	declined := followedBy(step(nil), rejecting)
+
 	for name, c := range map[string]struct {
 		then worker.HandlerFunc
 		want worker.Awaiting
 	}{
 		"rejects the result":   {rejecting, worker.AwaitingNothing},
 		"asks for the result":  {consulting, worker.AwaitingNothing},
-		"compensates":          {followedBy(reading, followedBy(step(nil), rejecting)), worker.AwaitingNothing},
+		"compensates":          {followedBy(consult, declined), worker.AwaitingNothing},
+		"later step declined":  {declined, worker.AwaitingOperator},
+		"asks for one of two":  {followedBy(step(nil), consulting), worker.AwaitingOperator},
 		"rejects after a read": {reading, worker.AwaitingOperator},
 		"later step rejects":   {step(errRefusedCard), worker.AwaitingOperator},
 		"invalid effects":      {returning(worker.Effects{}, nil), worker.AwaitingOperator},
@@ -97,6 +106,28 @@ func TestCommit_RejectionOfAnAcceptedResultAwaitsAnOperator(t *testing.T) {
 			_, err := b.committer().Commit(b.Context(), bankRequest(), h)
 			require.ErrorIs(b, err, worker.ErrUncommittedCall)
 			require.ErrorAs(b, err, new(*worker.RejectError))
+		}
+	})
+}
+
+func TestCommit_RetriesDoNotRestartTheWait(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		h := worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			_, err := worker.Once(ctx, m, "charge", func(context.Context) (int, error) { return 1, nil })
+			return worker.Effects{}, errors.Join(err, errors.New("down"))
+		})
+		fail := func() *worker.ClaimRecord {
+			_, err := b.committer().Commit(b.Context(), bankRequest(), h)
+			require.ErrorIs(b, err, worker.ErrUncommittedCall)
+			return b.requestClaim(bankRequest()).Claim
+		}
+
+		first := fail()
+		for range 2 {
+			time.Sleep(time.Minute)
+			require.WithinDuration(b, first.Since, fail().WaitingSince, 0)
 		}
 	})
 }

@@ -84,7 +84,9 @@ func (t *transaction) takeOver(ctx context.Context, g consumer.Gate, judged *res
 		return res
 	}
 
-	t.beginClaim(t.claimAfter(*judged.outcome.Existing.Claim), history)
+	claim := t.claimAfter(*judged.outcome.Existing.Claim)
+	claim.WaitingSince = t.waitingSince(judged.outcome.Existing)
+	t.beginClaim(claim, history)
 	res = t.withStore(ctx, g, t.acquire)
 
 	// Losing the race is not a failure of this message, even if the winner has already given up.

@@ -147,6 +147,7 @@ func (t *transaction) copyClaim(ctx context.Context, expired Record, origin admi
 
 	claim := ClaimRecord{Number: expired.Claim.Number, DeadLettered: expired.Claim.DeadLettered, Origin: origin}
 	claim.Awaiting = expired.Claim.Awaiting
+	claim.WaitingSince = expired.Claim.WaitingSince
 	isCopy := func(r Record) bool { return r.Claim != nil && r.Claim.Origin == origin }
 
 	// The old claim may have been resolved since an interrupted move, which left an outdated copy.

@@ -178,6 +178,9 @@ func (c Claims) Find(ctx context.Context, q ClaimQuery) (Claim, error) {
 		}
 
 		r.Partition = cmp.Or(r.Partition, at.Partition, at.DocumentID)
+		if c.Reviewer.settings.Unpartitioned && at.Partition != "" && r.Partition != at.Partition {
+			continue // such a store finds the key in whichever partition
+		}
 		if claim := claimOf(r); err == nil && r.Key != "" && c.owns(claim) {
 			return claim, nil
 		}

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,6 +15,12 @@ import (
 // retryWindow is how long a claim is left to a client that was told to retry. It dwarfs any usual
 // difference between the store's clock and ours.
 const retryWindow = 5 * time.Minute
+
+// The values of [Entry.Ending].
+const (
+	endingFinished = "finished"
+	endingReversed = "reversed"
+)
 
 // Closable reports whether the claim has ended with no call in doubt.
 func (c Claim) Closable() bool { return c.Claim != nil && c.Claim.Over && !c.InDoubt() }
@@ -41,8 +48,17 @@ func (c Claim) Unfinished() bool {
 	case worker.AwaitingQueue, worker.AwaitingNothing:
 		return false
 	default:
-		return time.Since(c.Claim.Since) >= retryWindow
+		return time.Since(cmp.Or(c.Claim.WaitingSince, c.Claim.Since)) >= retryWindow
 	}
+}
+
+// Abandonable reports whether the claim can be given up without hiding a call from operators: the
+// handler has answered its steps, or its message is on the broker or was discarded.
+func (c Claim) Abandonable() bool {
+	if !c.Closable() || c.Fingerprint == nil {
+		return false
+	}
+	return c.awaiting() == worker.AwaitingNothing || c.awaiting() == worker.AwaitingQueue
 }
 
 // awaiting also covers a request whose claim does not say, as in a store that does not keep it.
@@ -65,7 +81,7 @@ func (c Claim) Standing() string {
 	case awaiting == worker.AwaitingQueue:
 		return "Its message should be waiting for a retry, or have been dead-lettered."
 	case c.Unfinished():
-		return "Its calls were made, and no retry has come."
+		return "Its calls were made, and no retry has committed it."
 	}
 	return "Its calls were made, and a retry may still continue it."
 }
@@ -88,16 +104,17 @@ func (c Claims) Close(ctx context.Context, claim Claim, attempt, status int, by 
 		return "", err
 	}
 
-	result := Freed
+	e, result := c.entry(claim, by), Freed
+	e.Ending = endingReversed
 	detail := fmt.Sprintf("The steps %q are recorded as reversed, and the claim is released. "+
 		"Another attempt with this key makes the calls again.", claim.DoneSteps())
 	if finished {
-		result = Resolved
+		e.Ending, result = endingFinished, Resolved
 		detail = c.Reviewer.settings.Terms.Fill(
 			"The key is committed with this outcome and no [[documents]]. The handler does not run for it again.")
 	}
 
-	return c.journalled(ctx, c.entry(claim, by), result, detail, func() error {
+	return c.journalled(ctx, e, result, detail, func() error {
 		return c.End(ctx, claim.Record, finished, outcome)
 	})
 }

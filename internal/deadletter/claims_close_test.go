@@ -40,3 +40,13 @@ func TestClaim_IsUnfinishedIfNothingWillContinueIt(t *testing.T) {
 		require.False(t, claim.Unfinished(), "%s, in progress", name)
 	}
 }
+
+func TestClaim_IsUnfinishedWhileRetriesKeepFailing(t *testing.T) {
+	t.Parallel()
+
+	claim := deadletter.Claim{Key: deadletter.RequestKey("web", "k")}
+	claim.Steps = []worker.Step{{Name: "charge", Result: []byte("1")}}
+	claim.Claim = &worker.ClaimRecord{Awaiting: worker.AwaitingCaller, Since: time.Now(), Over: true}
+	claim.Claim.WaitingSince = time.Now().Add(-time.Hour)
+	require.True(t, claim.Unfinished())
+}

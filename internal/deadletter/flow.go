@@ -331,6 +331,8 @@ func stateOf(r worker.Record) (Stage, string) {
 		return StageUnknownRecord, "This version cannot read the record: " + r.Unknown + "."
 	case r.Claim != nil && r.Claim.Over && r.InDoubt():
 		return StageInDoubt, "Its external call may have succeeded, but nothing is committed."
+	case claimOf(r).Unfinished():
+		return StageUnfinished, claimOf(r).Standing()
 	case r.Claim != nil:
 		return StageClaimed, "An attempt has claimed the key and has not committed."
 	case Abandoned(r):

@@ -85,7 +85,8 @@ func (w *walk) explainByOutbox(ctx context.Context, e *effect, actions []Entry, 
 		return (a.Action == DiscardOutbox || a.Action == RestoreOutbox) &&
 			a.DocumentID == at.DocumentID && mayBeSamePartition(a.Partition, at.Partition)
 	})
-	if i < 0 || actions[i].Action == RestoreOutbox || e.node.State == StageClaimed || e.node.State == StageInDoubt {
+	claimed := slices.Contains([]Stage{StageClaimed, StageInDoubt, StageUnfinished}, e.node.State)
+	if i < 0 || actions[i].Action == RestoreOutbox || claimed {
 		return
 	}
 	a := actions[i]

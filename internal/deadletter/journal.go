@@ -52,6 +52,8 @@ type Entry struct {
 	SentHash string `json:"sentHash,omitempty"`
 	// Step is the call that a [Resolve] is about, if the handler names its calls.
 	Step string `json:"step,omitempty"`
+	// Ending is "finished" or "reversed" for a [Resolve] that closes a claim with no call in doubt.
+	Ending string `json:"ending,omitempty"`
 	// ReplacedBy is the document ID of the edited message that was applied in place of this one.
 	ReplacedBy string `json:"replacedBy,omitempty"`
 	// ReplacedIn is that message's partition, if its key does not determine it.
@@ -67,7 +69,12 @@ type Entry struct {
 }
 
 // Done returns the action, preceded by the origin if there is one.
-func (e Entry) Done() string { return strings.TrimSpace(string(e.Origin) + " " + string(e.Action)) }
+func (e Entry) Done() string {
+	if e.Ending != "" {
+		return "close"
+	}
+	return strings.TrimSpace(string(e.Origin) + " " + string(e.Action))
+}
 
 // Title names the action for display.
 func (e Entry) Title() string {
@@ -81,6 +88,8 @@ func (e Entry) Status() string {
 	switch {
 	case e.State == Intended || e.State == Sent:
 		return "started, no outcome recorded"
+	case e.State == Done && e.Ending != "":
+		return e.Ending
 	case e.State == Done && e.Result != "":
 		return e.Result
 	}

@@ -89,7 +89,7 @@ type Trace struct {
 	// Readable names the message that was found: see [Readable].
 	Readable string `json:"readable,omitempty"`
 	// Note is set if the value named something other than the message that was found, such as an
-	// outgoing message of it.
+	// outgoing message of it, or if its status alone would mislead.
 	Note string `json:"note,omitempty"`
 	// Status lists the stages that apply now. Several messages can share a key.
 	Status []Stage `json:"status"`

@@ -52,6 +52,24 @@ func (s *search) searchJournal(ctx context.Context) {
 	}
 }
 
+// explainClosed marks the commits that an operator has made by closing a claim. Their records look
+// like any other, so only the journal can tell.
+func (s *search) explainClosed(t *Trace) {
+	for i, commit := range t.Events {
+		closed := func(e Event) bool {
+			return e.Entry != nil && e.Entry.State == Done && e.Entry.Ending == endingFinished &&
+				mayBeSamePartition(e.partition, commit.partition) &&
+				e.At.Sub(commit.At).Abs() < retryWindow // a key can be used again after its record has expired
+		}
+
+		if commit.Stage == StageCommitted && slices.ContainsFunc(t.Events, closed) {
+			text := s.Settings.Terms.Fill("An operator closed its claim as finished, so it has no [[documents]].")
+			t.Events[i].Detail += " " + text
+			t.Note = cmp.Or(t.Note, text)
+		}
+	}
+}
+
 // actionEvent describes an action. ofOriginal is false if only the message's correction is sought.
 func actionEvent(e Entry, ofOriginal bool) Event {
 	event := Event{At: e.At, Stage: StageAction, Entry: &e, partition: e.Partition}
@@ -65,6 +83,8 @@ func actionEvent(e Entry, ofOriginal bool) Event {
 	case e.State != Done:
 	case e.Action == Discard:
 		event.Stage = StageDiscarded
+	case e.Action == Resolve && e.Sequence == 0 && e.Detail != "": // the result alone does not tell the finding
+		event.Detail += " " + e.Detail
 	case e.moved():
 		event.Detail += fmt.Sprintf(" The corrected message is stored as %s.", Location{e.ReplacedIn, e.ReplacedBy})
 		if ofOriginal {

@@ -65,6 +65,7 @@ func (s *search) result() Trace {
 		t.Note = ""
 	}
 	t.Gaps = distinct(t.Gaps)
+	s.explainClosed(&t)
 
 	if len(t.Events) == 0 && len(s.documentIn) > 0 {
 		t.Note = "No message of this source has this ID, but a document does."

@@ -67,7 +67,7 @@ func recordEvent(partition string, r worker.Record) Event {
 	e := Event{At: r.CommittedAt, Stage: StageCommitted, partition: partition, ordinary: isOrdinary(r)}
 	claim := claimOf(r)
 	if claim.Resolvable() || claim.Closable() && claim.awaiting() != worker.AwaitingQueue {
-		e.Claim = &Location{partition, r.DocumentID}
+		e.Claim = &Location{cmp.Or(r.Partition, partition), r.DocumentID}
 	}
 
 	switch {

@@ -1,6 +1,11 @@
 package model_test
 
-import "github.com/orderworker/orderworker/worker"
+import (
+	"slices"
+
+	"github.com/orderworker/orderworker/testenv/history"
+	"github.com/orderworker/orderworker/worker"
+)
 
 // checkUnfinishedRequests checks the mark by which operators are shown a request that has a call and
 // no commit. Only the handler's own rejection may hide one, and no queued message is shown.
@@ -12,6 +17,13 @@ func (c *checker) checkUnfinishedRequests() {
 
 		t := c.traces[v.author.number-1]
 		mayHide := t.outcome.rejectedByRule() || t.outcome == failed || t.outcome == ""
+
+		// A rejection answers one step. The handler must have asked for the others.
+		if mayHide && len(v.steps()) > 1 {
+			mayHide = slices.ContainsFunc(c.events, func(e history.Event) bool {
+				return e.Op == opReadStep && e.Seq < v.event.Seq && c.traces[e.Sequence-1].key == t.key
+			})
+		}
 
 		switch awaiting := worker.Awaiting(v.Request.Claim.Awaiting); {
 		case t.via == viaHTTP && (awaiting == worker.AwaitingQueue || awaiting == worker.AwaitingNothing && !mayHide):

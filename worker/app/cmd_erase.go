@@ -74,7 +74,7 @@ Exit codes: 0 success, 1 something is pending or the store failed, 2 invalid set
 	flags.StringVar(&f.query.Partition, "partition-value", "", "the value for WORKER_PARTITION")
 	flags.BoolVar(&f.execute, "execute", false, "erase instead of showing a preview")
 	flags.BoolVar(&f.abandon, "abandon-claims", false,
-		"give up the messages whose attempt has ended without a commit or a call in doubt")
+		"give up the ended claims of queue messages and declined requests, but no unfinished claim")
 	bindAuditFlags(flags, &f.by)
 	outputFlag(c, &f.output, "table", "json")
 

@@ -171,7 +171,8 @@ func (c config) get(ctx context.Context, sys system, f getFlags, value string, k
 	released := claim != nil && claim.Released && trace.Record == deadletter.Location{}
 	if released {
 		trace.Readable = deadletter.ReadableRecord(inspection.Record)
-		trace.Note = "Nothing is committed. Only a released claim is stored, whose attempt had no effect."
+		trace.Note = "Nothing is committed. Only a released claim is stored: its attempt made no call, or an " +
+			"operator has recorded its calls as not done or reversed."
 	}
 	if absent || released {
 		trace.Gaps = append(trace.Gaps, c.migrationGaps()...)

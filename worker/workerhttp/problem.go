@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
@@ -109,10 +111,19 @@ func problemOf(err error) *problem {
 	p.UncommittedCall = errors.Is(err, worker.ErrUncommittedCall)
 
 	if p.UncommittedCall && p.retryAfter == 0 { // a retry with the same key is safe as it is
-		p.Detail = strings.TrimSpace(strings.TrimSuffix(p.Detail, unchanged) + " Part of the request may have taken " +
+		p.Detail = addSentence(strings.TrimSuffix(p.Detail, unchanged), "Part of the request may have taken "+
 			"effect in another system, and awaits an operator. Sending it with a new key may repeat that part.")
 	}
 	return &p
+}
+
+// addSentence appends a sentence to a text that a handler may have left without a full stop.
+func addSentence(text, sentence string) string {
+	text = strings.TrimSpace(text)
+	if last, _ := utf8.DecodeLastRuneInString(text); text != "" && !unicode.Is(unicode.Sentence_Terminal, last) {
+		text += "."
+	}
+	return strings.TrimSpace(text + " " + sentence)
 }
 
 const unchanged = " Nothing was changed."

@@ -120,13 +120,24 @@ func (p Plan) PendingRows() (rows []Row) {
 		case k.Unsent:
 			text = "Its outgoing messages are not sent. Send or discard its outbox."
 		case k.Abandonable:
-			text = "Its attempt has ended without a commit, and a retry needs the claim. Let the message finish, or " +
-				"abandon the claim: the message is then never applied."
+			text = k.ended() + " Let it finish, or abandon the claim: it is then never applied."
+		case k.Closable:
+			text = k.ended() + " It cannot be abandoned. Let a retry commit, or reverse or finish its work and " +
+				"record that with claims close."
 		}
 		rows = append(rows, Row{nameOf(k.Holding), text})
 	}
 
 	return rows
+}
+
+// ended describes a closable claim.
+func (k Pending) ended() string {
+	text := "Its attempt has ended without a commit"
+	if len(k.DoneSteps) > 0 {
+		text += fmt.Sprintf(", and the steps %q are done", k.DoneSteps)
+	}
+	return text + ". " + k.standing
 }
 
 // AbandonedRows describes what the pending keys hold.

@@ -16,6 +16,7 @@ import (
 	"github.com/orderworker/orderworker/internal/deadletter"
 	"github.com/orderworker/orderworker/internal/deadletter/placement"
 	"github.com/orderworker/orderworker/internal/erasable"
+	"github.com/orderworker/orderworker/internal/keytext"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -58,9 +59,30 @@ type Plan struct {
 type Pending struct {
 	erasable.Holding
 
-	// Abandonable is true for a claim whose attempt has ended with no call in doubt. If its message
-	// was given up, nothing else would ever end it.
+	// Closable is true for a claim whose attempt has ended with no call in doubt, and Abandonable if
+	// the erasure may end it: see [deadletter.Claim.Abandonable].
+	Closable    bool `json:"closable,omitempty"`
 	Abandonable bool `json:"abandonable,omitempty"`
+	// DoneSteps names the calls that a closable claim has made.
+	DoneSteps []string `json:"doneSteps,omitempty"`
+
+	standing string
+}
+
+func pendingClaim(h erasable.Holding, r worker.Record) Pending {
+	key, _ := keytext.Parse(r.Key) // the pipeline refuses a record without a readable key
+	c := deadletter.Claim{Record: r, Key: key}
+	if !c.Closable() {
+		return Pending{Holding: h}
+	}
+
+	return Pending{
+		Holding:     h,
+		Closable:    true,
+		Abandonable: c.Abandonable(),
+		DoneSteps:   c.DoneSteps(),
+		standing:    c.Standing(),
+	}
 }
 
 // Empty reports whether there is nothing to erase.
@@ -184,10 +206,6 @@ func (e *Eraser) apply(ctx context.Context, p Plan) error {
 	return nil
 }
 
-func abandonable(r worker.Record) bool {
-	return deadletter.Claim{Record: r}.Closable() && r.Fingerprint != nil
-}
-
 // abandon leaves a claim that has changed for the erasure of the key to report.
 func (e *Eraser) abandon(ctx context.Context, k Pending) error {
 	r, err := e.Tracer.Store.Find(ctx, k.Partition, k.DocumentID)
@@ -196,7 +214,7 @@ func (e *Eraser) abandon(ctx context.Context, k Pending) error {
 	}
 
 	r.Partition = cmp.Or(r.Partition, k.Partition)
-	if err != nil || !abandonable(r) || r.Partition != k.Partition {
+	if err != nil || !pendingClaim(k.Holding, r).Abandonable || r.Partition != k.Partition {
 		return err
 	}
 	return e.Abandon(ctx, r)

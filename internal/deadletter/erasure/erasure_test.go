@@ -126,7 +126,7 @@ func TestErase_RefusesWhileSomethingIsPending(t *testing.T) {
 
 		refusal := f.erase(1, "--partition-value", "c1", "--abandon-claims")
 		require.Regexp(t, `m2 +Its outgoing messages are not sent`, refusal)
-		require.Regexp(t, `m3 +Its attempt has ended without a commit`, refusal)
+		require.Regexp(t, `m3 +Its attempt has ended without a commit, and the steps \["verify"\] are done`, refusal)
 		require.Equal(t, stored, strings.Count(f.dump(), "ERASED"))
 		require.NotContains(t, f.dump(), "ticket 1")
 

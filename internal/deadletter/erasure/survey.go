@@ -194,7 +194,7 @@ func (s *survey) addRecord(ctx context.Context, h erasable.Holding) error {
 		if err != nil && !errors.Is(err, worker.ErrNotFound) {
 			return err
 		}
-		s.plan.Pending = append(s.plan.Pending, Pending{Holding: h, Abandonable: abandonable(r)})
+		s.plan.Pending = append(s.plan.Pending, pendingClaim(h, r))
 	case h.Blocked():
 		s.plan.Pending = append(s.plan.Pending, Pending{Holding: h})
 	case h.Erasable():

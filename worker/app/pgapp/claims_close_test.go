@@ -158,17 +158,42 @@ func raceForBikes(f *fixture, store worker.Store, status int, rent renter) {
 		require.Regexp(t, `(?s)claim-unfinished.*charge: "ch_1"`, f.Run(f.program, append([]string{"get"}, args...)...))
 	}
 
-	f.Run(f.program, "claims", "close", id, "--as", "finished", "--status", "409",
+	require.Regexp(t, `(?s)cause and effect.*: claim-unfinished`, f.Run(f.program, "get", id))
+
+	require.Equal(t, status, post(0, loser, "a").Code)
+	retried, err := store.Find(t.Context(), "L", id)
+	require.NoError(t, err)
+	require.NotZero(t, retried.Claim.WaitingSince)
+
+	fails := func(want int, args ...string) string {
+		code, stdout, stderr := f.Command(f.program, "", append(args, "--reason", "test")...)
+		require.Equal(t, want, code, stdout+stderr)
+		return stdout + stderr
+	}
+	fails(4, "claims", "close", id, "--partition-value", "other", "--as", "reversed")
+	fails(4, "claims", "resolve", loser, "--caller", "web", "--partition-value", "other", "--as", "not-done")
+
+	require.NotContains(t, fails(1, "erase", "--partition-value", "L"), "--abandon-claims")
+	require.Regexp(t, `\["charge"\] are done.*claims close`,
+		fails(1, "erase", "--partition-value", "L", "--execute", "--abandon-claims"))
+
+	f.Run(f.program, "claims", "close", id, "--partition-value", "L", "--as", "finished", "--status", "409",
 		"--outcome", "sold out", "--reason", "refunded")
 	repeat := post(0, loser, "a")
 	require.Equal(t, http.StatusConflict, repeat.Code)
 	require.JSONEq(t, `"sold out"`, repeat.Body.String())
 
+	require.Regexp(t, `(?s)note +An operator closed its claim as finished.*Close by .*Result: finished`,
+		f.Run(f.program, "get", id, "--partition-value", "L"))
+
 	loser = race("b")
 	f.Run(f.program, "claims", "close", loser, "--caller", "web", "--as", "reversed", "--reason", "refunded")
+	_, reversed, _ := f.Command(f.program, "", "get", loser, "--caller", "web", "--partition-value", "L")
+	require.Contains(t, reversed, `Result: reversed. The steps ["charge"] are recorded as reversed`)
+	require.NotContains(t, reversed, "no effect")
 	require.Equal(t, "[]\n", f.Run(f.program, "claims", "list", "--all", "-o", "json"))
 	require.Equal(t, http.StatusNoContent, post(1, loser, "spare").Code)
 
 	require.EqualValues(t, 5, charges.Load())
-	require.Regexp(t, `(?s)released.*resolved|resolved.*released`, f.Run(f.program, "deadletter", "log"))
+	require.Regexp(t, `close +done +released`, f.Run(f.program, "deadletter", "log"))
 }

@@ -288,8 +288,9 @@ func (f *resolveFlags) act(
 	claim, err := r.claims().Find(ctx, f.query)
 	switch {
 	case errors.Is(err, worker.ErrNotFound):
+		sought := deadletter.Location{Partition: f.query.Partition, DocumentID: f.query.Value}
 		return withCode(exitAbsent, fmt.Errorf("%s has no claim. For a request, give --caller. See %s",
-			deadletter.Visible(f.query.Value), r.config.suggest("claims list")))
+			deadletter.Visible(sought.String()), r.config.suggest("claims list")))
 	case errors.Is(err, deadletter.ErrAmbiguousClaim):
 		return usageErrorf("%w, with --partition-value", err)
 	case err != nil:

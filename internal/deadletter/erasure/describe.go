@@ -122,8 +122,8 @@ func (p Plan) PendingRows() (rows []Row) {
 		case k.Abandonable:
 			text = k.ended() + " Let it finish, or abandon the claim: it is then never applied."
 		case k.Closable:
-			text = k.ended() + " It cannot be abandoned. Let a retry commit, or reverse or finish its work and " +
-				"record that with claims close."
+			text = k.ended() + " It cannot be abandoned. Let a retry commit, or end it with claims close and " +
+				"then reverse or finish its work."
 		}
 		rows = append(rows, Row{nameOf(k.Holding), text})
 	}

@@ -25,6 +25,8 @@ const (
 	AwaitingCaller Awaiting = "caller"
 	// AwaitingOperator means that the attempt has failed finally.
 	AwaitingOperator Awaiting = "operator"
+	// AwaitingClosure means that an operator has discarded the message, and has yet to close its claim.
+	AwaitingClosure Awaiting = "closure"
 	// AwaitingNothing means that the handler has rejected the request in answer to its steps.
 	AwaitingNothing Awaiting = "nothing"
 )

@@ -15,7 +15,7 @@ var ErrUncommittedCall = errors.New("worker: an external call for the request is
 
 // requestWording adapts the advice in a result's detail, which is written for a dead letter.
 var requestWording = strings.NewReplacer(
-	"reprocess this message, or reverse the call and discard it", "have the client retry",
+	"reprocess this message, or close its claim, reverse the call and discard it", "have the client retry",
 	"reprocess this message, or discard it", "have the client retry",
 	"reprocess this message", "have the client retry",
 	"reprocess the message", "have the client retry",

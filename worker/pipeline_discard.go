@@ -7,7 +7,7 @@ import (
 )
 
 // LeaveClaim marks the expired claim of a message that is about to be discarded as
-// [AwaitingOperator], because no queue will account for its calls. The steps are kept, so a later
+// [AwaitingClosure], because no queue will account for its calls. The steps are kept, so a later
 // attempt continues with them. The result then has neither a Cause nor a Judgement.
 //
 // For any other message it changes nothing and returns the result of [Pipeline.Preview].
@@ -24,7 +24,7 @@ func (p *Pipeline) LeaveClaim(ctx context.Context, m *azservicebus.ReceivedMessa
 	claim := ClaimRecord{
 		Number:       expired.Claim.Number,
 		DeadLettered: expired.Claim.DeadLettered,
-		Awaiting:     AwaitingOperator,
+		Awaiting:     AwaitingClosure,
 		Origin:       expired.Claim.Origin,
 		ETag:         expired.Claim.ETag,
 	}

@@ -156,7 +156,8 @@ func (t *transaction) resumeSteps(
 // rewriteClaim replaces the steps of an expired claim, and releases it if there are none.
 func (t *transaction) rewriteClaim(ctx context.Context, expired *ClaimRecord, recorded []steps.Step) *result {
 	claim := ClaimRecord{Number: expired.Number, Origin: expired.Origin, ETag: expired.ETag, Released: len(recorded) == 0}
-	if expired.Awaiting != AwaitingQueue { // after a finding, a retry can go on
+	claim.Awaiting = expired.Awaiting
+	if claim.Awaiting != AwaitingQueue && claim.Awaiting != AwaitingClosure { // after a finding, a retry can go on
 		claim.Awaiting = AwaitingCaller
 	}
 	return t.storeExpired(ctx, claim, steps.History{Steps: recorded})

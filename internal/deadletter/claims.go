@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/checked"
 	"github.com/orderworker/orderworker/internal/keytext"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/identity"
@@ -306,9 +307,8 @@ func (c Claims) check(ctx context.Context, claim Claim, attempt int, partition, 
 	if !claim.Resolvable() { // the pipeline says why
 		return nil
 	}
-	if attempt != 0 && attempt != claim.Claim.Number {
-		return reason.Refuse(reason.ClaimExpired, "Attempt %d is in doubt now, not attempt %d. Check its call, and "+
-			"resolve that one.", claim.Claim.Number, attempt)
+	if outdated := checked.Outdated(attempt, claim.Claim.Number); outdated != "" {
+		return &reason.Refusal{Reason: reason.ClaimExpired, Detail: outdated}
 	}
 
 	ambiguity, err := c.Reviewer.stepAmbiguity(ctx, Location{partition, claim.DocumentID}, step, claim.PendingSteps())

@@ -43,7 +43,7 @@ func (c Claim) Unfinished() bool {
 	}
 
 	switch c.awaiting() {
-	case worker.AwaitingOperator:
+	case worker.AwaitingOperator, worker.AwaitingClosure:
 		return true
 	case worker.AwaitingQueue, worker.AwaitingNothing:
 		return false
@@ -58,7 +58,9 @@ func (c Claim) Abandonable() bool {
 	if !c.Closable() || c.Fingerprint == nil {
 		return false
 	}
-	return c.awaiting() == worker.AwaitingNothing || c.awaiting() == worker.AwaitingQueue
+
+	awaiting := c.awaiting()
+	return awaiting == worker.AwaitingNothing || awaiting == worker.AwaitingQueue || awaiting == worker.AwaitingClosure
 }
 
 // awaiting also covers a request whose claim does not say, as in a store that does not keep it.
@@ -76,6 +78,8 @@ func (c Claim) Standing() string {
 		return "It made no call."
 	case awaiting == worker.AwaitingOperator:
 		return "It failed after its calls were made."
+	case awaiting == worker.AwaitingClosure:
+		return "Its dead letter was discarded after its calls were made."
 	case awaiting == worker.AwaitingNothing:
 		return "The handler rejected it in view of its steps."
 	case awaiting == worker.AwaitingQueue:

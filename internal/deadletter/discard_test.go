@@ -77,7 +77,7 @@ func TestDiscard_KeepsCallInDoubt(t *testing.T) {
 
 		after.Partition = "m"
 		require.NoError(t, w.pipeline.ResolveClaim(t.Context(), after.Record, "charge", true, []byte("1")))
-		require.Equal(t, worker.AwaitingCaller, w.storedClaim(t).Claim.Awaiting, "so it becomes unfinished")
+		require.True(t, w.storedClaim(t).Unfinished())
 	})
 }
 

@@ -130,7 +130,7 @@ func TestRoute_DotNetSpellingsMatchEachOther(t *testing.T) {
 			}
 		}
 
-		if header != "type" { // only the header tells that these are types
+		if header != "type" { // only the header shows that these are types
 			require.Equal(t, "handled", route("Placed", "Placed, My Shop"), header)
 			require.Equal(t, "handled", route("Placed, Shop", "Placed"), header)
 		}

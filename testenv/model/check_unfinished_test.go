@@ -2,14 +2,20 @@ package model_test
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
 )
 
 // checkUnfinishedRequests checks the mark by which operators are shown a request that has a call and
-// no commit. Only the handler's own rejection may hide one, and no queued message is shown.
+// no commit. Only the handler's own rejection may hide one, and a message is shown only once an
+// operator discards.
 func (c *checker) checkUnfinishedRequests() {
+	discards := slices.ContainsFunc(c.events, func(e history.Event) bool {
+		return e.Op == opDetail && strings.HasPrefix(e.Note, "discard ")
+	})
+
 	for _, v := range c.versions {
 		if !v.held() || len(v.steps()) == 0 {
 			continue
@@ -28,6 +34,7 @@ func (c *checker) checkUnfinishedRequests() {
 		switch awaiting := worker.Awaiting(v.Request.Claim.Awaiting); {
 		case t.via == viaHTTP && (awaiting == worker.AwaitingQueue || awaiting == worker.AwaitingNothing && !mayHide):
 			c.report("call not listed", "event %d: %v is %s and awaits %q", v.event.Seq, t.message, t.outcome, awaiting)
+		case t.via != viaHTTP && awaiting == worker.AwaitingClosure && discards:
 		case t.via != viaHTTP && t.via != viaReprocess && awaiting != worker.AwaitingQueue: // an edit is no queued message
 			c.report("message listed", "event %d: %v awaits %q", v.event.Seq, t.message, awaiting)
 		}

@@ -88,8 +88,8 @@ func (c *checker) checkLiveness() {
 		if c.healthy(t) && t.settledAt > ready+bound {
 			c.report("held up", "%v was ready at %v and settled at %v", t.message, ready, t.settledAt)
 		}
-		if t.session != "" {
-			sessionFree[t.session] = max(t.settledAt, c.sessionResumesAt(t))
+		if t.session != "" { // a message can expire while an earlier one still holds the session
+			sessionFree[t.session] = max(sessionFree[t.session], t.settledAt, c.sessionResumesAt(t))
 		}
 	}
 }

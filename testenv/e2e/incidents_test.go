@@ -255,12 +255,8 @@ func alertEvents(rows []incidentRow) []string {
 	}
 
 	var kinds []string
-	for _, r := range rows {
-		var line struct{ Level, Event, Reason string }
-		if json.Unmarshal([]byte(r.Log), &line) != nil {
-			line.Event = r.Reason
-		}
-
+	for i, line := range linesOf(rows) {
+		r := rows[i]
 		kind := fmt.Sprint(r.Replica, " ", line.Level, " ", line.Event, " ", line.Reason)
 		if r.Table != "" || slices.Contains(queried, line.Event) {
 			kinds = append(kinds, kind)
@@ -274,13 +270,36 @@ func alertEvents(rows []incidentRow) []string {
 // finalReadiness returns the last readiness event per replica and component.
 func finalReadiness(rows []incidentRow) map[string]string {
 	last := map[string]string{}
-	for _, r := range rows {
-		var line struct{ Event, Reason string }
-		if json.Unmarshal([]byte(r.Log), &line) == nil && strings.HasSuffix(line.Event, "ready") {
-			last[r.Replica+" "+line.Reason] = line.Event
+	for i, line := range linesOf(rows) {
+		if strings.HasSuffix(line.Event, "ready") {
+			last[rows[i].Replica+" "+line.Reason] = line.Event
 		}
 	}
 	return last
+}
+
+type incidentLine struct{ Level, Event, Reason string }
+
+// linesOf decodes each row. The "ready" of a start names the part that happened to report last, so
+// its reason is dropped.
+func linesOf(rows []incidentRow) []incidentLine {
+	lines, failed := make([]incidentLine, len(rows)), map[string][]string{}
+	for i, r := range rows {
+		line := &lines[i]
+		if json.Unmarshal([]byte(r.Log), line) != nil {
+			line.Event = r.Reason
+		}
+
+		switch {
+		case line.Event == "worker_started":
+			delete(failed, r.Replica)
+		case line.Event == "not_ready":
+			failed[r.Replica] = append(failed[r.Replica], line.Reason)
+		case line.Event == "ready" && !slices.Contains(failed[r.Replica], line.Reason):
+			line.Reason = ""
+		}
+	}
+	return lines
 }
 
 func writeRows(t *testing.T, path string, rows []incidentRow) {

@@ -33,7 +33,7 @@ func (c *checker) healthy(t trace) bool {
 // message. It is repeated when the session is next accepted, and a later message that waits for a
 // retry, or stops the session, keeps it until then.
 func (c *checker) completionBlockedUntil(t trace) (until time.Duration) {
-	if !c.sessions || !c.brokerFaults || t.outcome != completed {
+	if !c.sessions || !c.brokerFaults || t.outcome != completed && t.outcome != discarded {
 		return 0
 	}
 
@@ -87,6 +87,9 @@ func (c *checker) checkLiveness() {
 		}
 		if c.claimsRollOut && c.faulty() && len(c.versionsOf(t, 0)) > 0 && c.versionsOf(t, 0)[0].claimed() {
 			bound += retrySpread // a replica without claims retries until one with claims takes over
+			if t.ttl > 0 {       // near its expiry, it is kept and retried with doubling delays
+				ready = max(ready, t.expiresAt())
+			}
 		}
 		if c.claims { // a copy waits for the holder of the claim
 			for _, other := range c.copiesOf(t) {

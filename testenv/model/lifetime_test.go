@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,8 +9,13 @@ import (
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
-// expiryMargin is how long before its expiry a worker may still return a message.
-const expiryMargin = 5 * time.Minute
+const (
+	// expiryMargin is how long before its expiry a worker may still return a message.
+	expiryMargin = 5 * time.Minute
+	// queueTTL is the time to live of a message that states none. Only a session that waits for a
+	// long outage and for its poison messages reaches it.
+	queueTTL = time.Hour
+)
 
 // applyLifetimes gives messages a time to live that is too short for some of their waits. The queue
 // discards what expires. A stopped session would only wait for that.
@@ -35,6 +41,9 @@ func (m *message) header() *servicebus.Header {
 
 	return &servicebus.Header{TTL: new(uint32(m.ttl.Milliseconds()))}
 }
+
+// expiresAt returns when a message's time to live ends.
+func (m *message) expiresAt() time.Duration { return m.at + cmp.Or(m.ttl, queueTTL) }
 
 func (o outcome) timedOut() bool { return o == discarded || o == ttlExpired }
 
@@ -63,7 +72,7 @@ func (c *checker) mayBeDiscarded(t trace) bool {
 			return c.losesLocks() || t.session != ""
 		}
 
-		inTime := t.ttl == 0 || e.At.Sub(c.start) <= t.at+t.ttl-expiryMargin+time.Second
+		inTime := e.At.Sub(c.start) <= t.expiresAt()-expiryMargin+time.Second
 		return inTime && (t.session != "" || c.storeDown(0, t.settledAt-recoveryBound, t.settledAt))
 	}
 
@@ -74,12 +83,12 @@ func (c *checker) mayBeDiscarded(t trace) bool {
 func (c *checker) mayBeGivenUp(t trace) bool {
 	const drain = 30 * time.Second
 
-	left := t.at + t.ttl - t.settledAt
+	left := t.expiresAt() - t.settledAt
 	stopping := slices.ContainsFunc(c.events, func(e history.Event) bool {
 		since := t.settledAt - e.At.Sub(c.start)
 		return e.Op == opStop && since >= 0 && since <= drain
 	})
 	failing := !c.healthy(t) || c.behindClaim(t)
 
-	return t.ttl > 0 && (left <= time.Second && failing || left <= expiryMargin+time.Second && stopping)
+	return left <= time.Second && failing || left <= expiryMargin+time.Second && stopping
 }

@@ -73,7 +73,13 @@ func newWorld(t *testing.T, s *scenario) *world {
 		register: register{timeouts: map[string]*message{}},
 	}
 	queues := []servicebus.Queue{
-		{Name: queue, LockDuration: lockDuration, MaxDeliveryCount: s.maxDeliveries(), RequiresSession: s.sessions},
+		{
+			Name:                     queue,
+			LockDuration:             lockDuration,
+			MaxDeliveryCount:         s.maxDeliveries(),
+			RequiresSession:          s.sessions,
+			DefaultMessageTimeToLive: queueTTL,
+		},
 		{Name: destination, RequiresDuplicateDetection: s.duplicateDetection, DefaultMessageTimeToLive: 7 * day},
 		{Name: replies, DefaultMessageTimeToLive: 7 * day},
 	}

@@ -95,6 +95,41 @@ func TestPool_LeavesConnectionsToTheStore(t *testing.T) {
 	}))
 }
 
+// These shares limit the rates of the benchmark's rows pg-tx and pg-queue.
+func TestPool_GivesHandlersTheirShare(t *testing.T) {
+	t.Parallel()
+	const size, await = 8, `SELECT pg_advisory_xact_lock_shared(1)`
+
+	for name, tt := range map[string]struct {
+		handler worker.Handler
+		share   int
+	}{
+		"open":   {booking(running(await)), 6},
+		"queued": {queueing(await), 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBank(t)
+			store := b.open(b.url, maxConns(size))
+
+			holder, err := b.store.Pool().Begin(t.Context())
+			require.NoError(t, err)
+			defer func() { _ = holder.Rollback(t.Context()) }() // after a failure
+			_, err = holder.Exec(t.Context(), `SELECT pg_advisory_xact_lock(1)`)
+			require.NoError(t, err)
+
+			p := b.pipelineOn(store, tt.handler)
+			var all sync.WaitGroup
+			for i := range 2 * size {
+				all.Go(func() { p.Process(t.Context(), message(strconv.Itoa(i), `{"cents":10}`)) })
+			}
+			b.awaitLockWaits(tt.share)
+
+			require.NoError(t, holder.Rollback(t.Context()))
+			all.Wait()
+		})
+	}
+}
+
 func TestLockedPartition_LeavesConnectionsToOthers(t *testing.T) {
 	t.Parallel()
 	b := newBank(t)

@@ -36,6 +36,7 @@ func TestThroughput_MeetsTargetRatios(t *testing.T) {
 		ratio    float64
 	}{
 		{"create", 1600, 0.88},
+		{"create-64", 3200, 0.8},
 		{"claim", 800, 0.88},
 		{"change-replace", 800, 0.88},
 		{"session-long", 1600, 0.8},

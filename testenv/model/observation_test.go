@@ -141,8 +141,9 @@ func authorOf(arrivals []*message, s stored, start, at time.Time) *message {
 			return m.via == viaHTTP && sameKey && m.at <= s.Request.EnqueuedAt.Sub(start)
 		}
 
-		// An operator's attempts have the sequence number of their dead letter.
-		sameKey := strings.Contains(s.Request.Key, editedKey) == strings.HasPrefix(m.key, editedKey)
+		// An operator's attempts have the sequence number of their dead letter. An edit's key is also
+		// a part of its timeout's.
+		sameKey := strings.Contains(s.Request.Key, editedKey) == strings.Contains(m.key, editedKey)
 		return m.sequence == s.Request.SequenceNumber && m.at <= at.Sub(start) && sameKey && !m.wroteNothing
 	}
 

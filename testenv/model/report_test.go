@@ -92,6 +92,10 @@ func subjectOf(o observation, e history.Event) string {
 }
 
 func describeRecord(author *message, s stored) string {
+	if author == nil {
+		return "record of no message: " + s.Request.Key
+	}
+
 	text := fmt.Sprintf("record #%d %s", author.number, s.Request.State)
 	if s.Request.Claim.Released {
 		text += " released"

@@ -100,6 +100,7 @@ func (c *checker) checkLiveness() {
 			}
 		}
 
+		bound += c.lineupTime(t)
 		ready = max(ready, c.completionBlockedUntil(t), c.stalledUntil(t))
 		if c.healthy(t) && t.settledAt > ready+bound {
 			c.report("held up", "%v was ready at %v and settled at %v", t.message, ready, t.settledAt)

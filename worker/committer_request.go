@@ -155,9 +155,9 @@ type requestGate struct {
 
 func (g requestGate) begun() bool { return g.t.mustHold() || g.t.runs > 0 }
 
-// cutoff returns a channel that is closed once the server's shutdown forbids a run. A request that
+// Cutoff returns a channel that is closed once the server's shutdown forbids a run. A request that
 // has begun gets half the drain, because its caller may never retry.
-func (g requestGate) cutoff() <-chan struct{} {
+func (g requestGate) Cutoff() <-chan struct{} {
 	if g.begun() {
 		return g.Drain().Halfway()
 	}
@@ -170,7 +170,7 @@ func (g requestGate) Handler(ctx context.Context, step func()) error {
 	if err := context.Cause(g.caller); err != nil && !g.begun() {
 		return err
 	}
-	if supervise.Closed(g.cutoff()) {
+	if supervise.Closed(g.Cutoff()) {
 		return ErrStopping
 	}
 	return g.openGate.Handler(ctx, step)
@@ -184,7 +184,7 @@ func (g requestGate) Queue(ctx context.Context, ready <-chan struct{}) error {
 	select {
 	case <-ready:
 		return nil
-	case <-g.cutoff():
+	case <-g.Cutoff():
 		return ErrStopping
 	case <-ctx.Done():
 		return context.Cause(ctx)

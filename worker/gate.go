@@ -45,6 +45,8 @@ func (openGate) Failing() bool { return false }
 
 func (openGate) Drain() *drain.Drain { return nil }
 
+func (openGate) Cutoff() <-chan struct{} { return nil }
+
 func (openGate) Sleep(ctx context.Context, d time.Duration) error {
 	backoff.Sleep(ctx, d)
 	return context.Cause(ctx)
@@ -78,7 +80,7 @@ func awaitTick(ctx context.Context, g consumer.Gate, tick *pace.Tick) *result {
 	} else {
 		select {
 		case <-tick.Ready():
-		case <-g.Drain().Halfway():
+		case <-g.Cutoff():
 			err = ErrStopping
 		case <-ctx.Done():
 			err = context.Cause(ctx)

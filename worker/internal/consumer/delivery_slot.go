@@ -31,7 +31,7 @@ func (d *delivery) slotForPass(ctx context.Context) error {
 		priority = flow.Retried
 	}
 
-	stop := d.cutoff()
+	stop := d.Cutoff()
 	switch {
 	case d.job.Status().Claimed: // its result may still be committed
 		stop = nil
@@ -56,7 +56,7 @@ func (d *delivery) slotForRun(ctx context.Context) error {
 		}
 	}
 
-	if !d.ticket.RunFirst(ctx, d.cutoff(), priority) { // it may have its partition's turn
+	if !d.ticket.RunFirst(ctx, d.Cutoff(), priority) { // it may have its partition's turn
 		return interruption(ctx)
 	}
 	return nil

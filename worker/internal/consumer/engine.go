@@ -92,6 +92,8 @@ type Gate interface {
 	Failing() bool
 	// Drain returns the graceful stop that a run has to observe between its steps, or nil.
 	Drain() *drain.Drain
+	// Cutoff returns a channel that is closed once shutdown forbids the job to begin a run.
+	Cutoff() <-chan struct{}
 }
 
 // A Denial is the consumer's reason for not letting a job continue.

@@ -25,7 +25,7 @@ func (d *delivery) Handler(ctx context.Context, step func()) error {
 	if err := d.slotForRun(ctx); err != nil {
 		return err
 	}
-	if !d.c.flow.Pace(ctx, d.cutoff()) {
+	if !d.c.flow.Pace(ctx, d.Cutoff()) {
 		return interruption(ctx)
 	}
 
@@ -34,7 +34,7 @@ func (d *delivery) Handler(ctx context.Context, step func()) error {
 		return cmp.Or(context.Cause(ctx), ErrLockLost)
 	}
 
-	if supervise.Closed(d.cutoff()) {
+	if supervise.Closed(d.Cutoff()) {
 		return interruption(ctx)
 	}
 
@@ -69,8 +69,8 @@ func (d *delivery) Queue(ctx context.Context, ready <-chan struct{}) error {
 		if d.Failing() { // it may yield its turn, and its run waits for another kind of slot
 			return nil
 		}
-		return d.acquireSlot(ctx, d.cutoff(), flow.Resumed)
-	case <-d.cutoff():
+		return d.acquireSlot(ctx, d.Cutoff(), flow.Resumed)
+	case <-d.Cutoff():
 	case <-ctx.Done():
 	}
 	return interruption(ctx)
@@ -79,9 +79,9 @@ func (d *delivery) Queue(ctx context.Context, ready <-chan struct{}) error {
 // Drain implements [Gate].
 func (d *delivery) Drain() *drain.Drain { return d.c.drain }
 
-// cutoff returns a channel that is closed once shutdown forbids d to begin a run. A message gets
-// half the drain if no claim is at stake, or if it can ill afford another delivery.
-func (d *delivery) cutoff() <-chan struct{} {
+// Cutoff implements [Gate]. A message gets half the drain if no claim is at stake, or if it can ill
+// afford another delivery.
+func (d *delivery) Cutoff() <-chan struct{} {
 	if d.job.Status().NeedsClaim && !d.fragile() && d.place == nil {
 		return d.c.drain.Begun()
 	}

@@ -13,8 +13,8 @@ const (
 	firstRate = 20.0
 	minRate   = 0.5
 
-	// A 429 takes a fifth off the rate, but leaves nine tenths of what the store has been accepting.
-	slowdown  = 0.8
+	// A 429 takes a quarter off the rate, but leaves nine tenths of what the store accepts.
+	slowdown  = 0.75
 	keptShare = 0.9
 
 	// Each tick adds step to the rate. That is more in proportion for a slow replica, so replicas
@@ -22,13 +22,18 @@ const (
 	// two 429s in the tens at any rate.
 	step      = 0.2
 	minGrowth = 0.003
-	maxGrowth = 0.03
+	maxGrowth = 0.012
 	// headroom limits the rate to a multiple of what the store has been accepting, plus firstRate.
 	headroom = 1.25
 
 	// A slow lane has too few ticks to grow by. So, up to firstRate, its rate is at least recovery
-	// times the square of the seconds since its last 429: 1 after two seconds, and 9 after six.
-	recovery = 0.25
+	// times the square of the seconds since its last 429: 1.8 after three seconds, and 5 after five.
+	recovery = 0.2
+
+	// In a backlog, each tick makes room for a new message. When that is overdue, the backlog has
+	// ended, and the other replicas are leaving their shares unused. The messages that still wait
+	// then get at least hurry times the square of the overdue seconds: 7.5 after half a second.
+	hurry = 30.0
 )
 
 const (
@@ -49,6 +54,7 @@ type lane struct {
 	countedAt time.Time
 
 	throttledAt, slowedAt time.Time
+	arrivedAt             time.Time // when the latest message asked for a tick
 	next                  time.Time // when the next tick is due
 
 	// Repeats go first, because the timeout of their store call is running.
@@ -84,11 +90,20 @@ func (l *lane) take(now time.Time) bool {
 
 	quiet := now.Sub(l.throttledAt).Seconds()
 	l.rate = max(l.rate, min(recovery*quiet*quiet, firstRate))
-	l.next = l.next.Add(time.Duration(float64(time.Second) / l.rate))
+
+	overdue := l.overdue(now)
+	l.next = l.next.Add(time.Duration(float64(time.Second) / max(l.rate, hurry*overdue*overdue)))
 
 	grown := l.rate + min(max(step, minGrowth*l.rate), maxGrowth*l.rate)
 	l.rate = max(l.rate, min(grown, headroom*l.accepted+firstRate))
 	return true
+}
+
+// overdue returns the seconds by which the next message is late. They count from the latest
+// slowdown at most, because a 429 shows that no throughput is unused.
+func (l *lane) overdue(now time.Time) float64 {
+	late := now.Sub(l.arrivedAt).Seconds() - 1/l.rate
+	return max(min(late, now.Sub(l.slowedAt).Seconds()), 0)
 }
 
 // grant gives the ticks that are due to those who wait.

@@ -57,6 +57,7 @@ func (p *Pacer) start(t *Tracker, partition string) *Tick {
 	t.partition = partition
 
 	l := p.laneOf(partition, now)
+	l.arrivedAt = now
 	return p.join(t, l, &l.starts, now)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -101,17 +100,15 @@ func (s *store) drain(t *testing.T, replicas, messages int) (slowness, throttled
 func TestPacer_UsesTheThroughputWithFewThrottledRequests(t *testing.T) {
 	const ms = time.Millisecond
 
-	for _, replicas := range []int{1, 3, 10} {
+	for _, c := range []struct {
+		replicas, messages int
+		perSecond          float64
+	}{{1, 1500, 200}, {3, 1500, 200}, {10, 1500, 200}, {10, 2500, 80}} {
 		for _, hint := range []time.Duration{0, ms, 5 * ms, 20 * ms, 100 * ms, 500 * ms} {
-			t.Run(fmt.Sprintf("%d replicas, hint %v", replicas, hint), func(t *testing.T) {
-				// The jitter is not seeded, so this takes the median.
-				var slowness, throttled [3]float64
-				for i := range slowness {
-					slowness[i], throttled[i] = (&store{perSecond: 200, hint: hint}).drain(t, replicas, 1500)
-				}
-
-				require.LessOrEqual(t, slices.Sorted(slices.Values(slowness[:]))[1], 1.1)
-				require.LessOrEqual(t, slices.Sorted(slices.Values(throttled[:]))[1], 0.2)
+			t.Run(fmt.Sprintf("%d replicas, %v a second, hint %v", c.replicas, c.perSecond, hint), func(t *testing.T) {
+				slowness, throttled := (&store{perSecond: c.perSecond, hint: hint}).drain(t, c.replicas, c.messages)
+				require.LessOrEqual(t, slowness, 1.1)
+				require.LessOrEqual(t, throttled, 0.2)
 			})
 		}
 	}
@@ -152,7 +149,7 @@ func TestPacer_PacesOnlyAfterThrottling(t *testing.T) {
 	})
 }
 
-// Other replicas have crowded this one out, and then run out of messages.
+// Other replicas have crowded this one out, and then stop.
 func TestPacer_RecoversFromTheLowestRateInSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pace.Pacer
@@ -168,6 +165,27 @@ func TestPacer_RecoversFromTheLowestRateInSeconds(t *testing.T) {
 		}
 		require.Greater(t, time.Since(began), 5*time.Second, "the rate must have been low")
 		require.Less(t, time.Since(began), 12*time.Second)
+	})
+}
+
+// The queue is empty, and the other replicas have finished, but this one still holds its messages.
+func TestPacer_HurriesAtTheEndOfABacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pace.Pacer
+		for range 8 {
+			throttle(t, &p, "p")
+		}
+
+		began := time.Now()
+		var ticks []*pace.Tick
+		for range 16 {
+			ticks = append(ticks, start(t, &p, "p"))
+		}
+
+		<-ticks[0].Ready()
+		require.Greater(t, time.Since(began), 250*time.Millisecond, "the rate must have been low")
+		<-ticks[15].Ready()
+		require.Less(t, time.Since(began), 2*time.Second)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/internal/steps"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
@@ -86,8 +87,11 @@ func (l *lease) exclusively(
 	return o, err
 }
 
-// save writes the claim and its steps, which also renews it.
-func (l *lease) save(ctx context.Context) (Outcome, error) {
+// save writes the claim and its steps, which also renews it. It does not wait for the pacer.
+func (l *lease) save(ctx context.Context) (Outcome, error) { return l.savePaced(pace.Urgent(ctx)) }
+
+// savePaced is save for a write that precedes a call, and so can wait if it is throttled.
+func (l *lease) savePaced(ctx context.Context) (Outcome, error) {
 	o, err := callStore(ctx, l.calls, func(ctx context.Context) (Outcome, error) {
 		return l.exclusively(ctx, l.message, l.store.Claim)
 	})

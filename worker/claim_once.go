@@ -283,7 +283,7 @@ func (u *run) saveIntent(ctx context.Context, name string) error {
 
 	err := cmp.Or(u.storeError(), u.queryError())
 	if err == nil {
-		_, err = u.lease.save(ctx)
+		_, err = u.lease.savePaced(ctx)
 	}
 	if isStoreError(err) {
 		u.noteCall(ctx, call, err)

@@ -95,7 +95,7 @@ func newPipeline(c Config, s Store, goroutines pools, observe func(Event)) (*Pip
 		txs:      txs,
 		leases: leaseConfig{
 			store:      s,
-			calls:      storeCalls{timeout: c.StoreTimeout, pool: calls.pool, urgent: true},
+			calls:      calls,
 			renewEvery: c.Claim.Lease / 3,
 			onceOnly:   c.Claim.OnceOnly,
 			grace:      leaseGrace{grace.New(c.Breaker.ProbeMax, c.Claim.Lease)},

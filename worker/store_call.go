@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
@@ -12,16 +11,10 @@ import (
 type storeCalls struct {
 	timeout time.Duration
 	pool    *supervise.Pool // nil outside of a worker
-	// urgent calls are repeated ahead of all others if they are throttled.
-	urgent bool
 }
 
 // callStore makes one store call. It returns soon after the timeout even if the store does not.
 func callStore[T any](ctx context.Context, c storeCalls, call func(context.Context) (T, error)) (T, error) {
-	if c.urgent {
-		ctx = pace.Urgent(ctx)
-	}
-
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	return supervise.Call(ctx, c.pool, supervise.Grace, call, nil)

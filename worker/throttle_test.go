@@ -61,10 +61,17 @@ type tokenBucket struct {
 	countAt time.Time
 }
 
-// take spends the 5 RU of a small create.
-func (b *tokenBucket) take(r *http.Request) bool {
+// smallCreate is the charge for creating a small document, in request units.
+const smallCreate = 5
+
+func (b *tokenBucket) limits(r *http.Request) bool {
 	key := r.Header.Get("x-ms-documentdb-partitionkey")
-	if key == "" || !strings.Contains(key, b.partition) {
+	return key != "" && strings.Contains(key, b.partition)
+}
+
+// take spends the charge of a small create. The true charge is known only from the response.
+func (b *tokenBucket) take(r *http.Request) bool {
+	if !b.limits(r) {
 		return true
 	}
 
@@ -73,12 +80,18 @@ func (b *tokenBucket) take(r *http.Request) bool {
 
 	b.used = max(b.used-b.perSecond*time.Since(b.countAt).Seconds(), 0)
 	b.countAt = time.Now()
-	if b.used+5 > b.perSecond {
+	if b.used+smallCreate > b.perSecond {
 		return false
 	}
 
-	b.used += 5
+	b.used += smallCreate
 	return true
+}
+
+func (b *tokenBucket) spend(requestUnits float64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.used += requestUnits
 }
 
 func withThrottledStore(t *testing.T, f func(s *throttledStore)) {
@@ -112,6 +125,10 @@ func (s *throttledStore) Do(r *http.Request) (*http.Response, error) {
 	response, err := s.next.Do(r)
 	if err == nil && response.StatusCode == http.StatusTooManyRequests {
 		s.throttled.Add(1)
+	}
+	if err == nil && s.bucket != nil && s.bucket.limits(r) {
+		charge, _ := strconv.ParseFloat(response.Header.Get("x-ms-request-charge"), 64)
+		s.bucket.spend(charge - smallCreate)
 	}
 	return response, err
 }
@@ -203,38 +220,61 @@ func (s *throttledStore) drain(n int) time.Duration {
 	return took
 }
 
+// claim makes the handler a claimed one with a single external call.
+func (s *throttledStore) claim(lease time.Duration, call func(worker.Message)) {
+	s.config.Claim.Lease = lease
+	s.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, err := worker.Once(ctx, m, "charge", func(context.Context) (bool, error) {
+			call(m)
+			return true, nil
+		})
+		if err != nil {
+			return worker.Effects{}, err
+		}
+		return order(ctx, m)
+	})
+}
+
+// Package pace tries more hints, without the emulators.
 func TestThrottling_SlowsTheWorker(t *testing.T) {
-	const requestUnits, perMessage = 1000, 5 * time.Millisecond
+	// A claimed message writes its claim, the intent and result of its call, and its commit.
+	const claimed = smallCreate + 10 + 10 + 15
 
-	// With ten replicas, the random first and last second would dominate a shorter backlog. Package
-	// pace tries that, and more hints, without the emulators.
-	for replicas, messages := range map[int]int{1: 1000, 10: 3000} {
-		ideal := time.Duration(messages) * perMessage
-
+	for _, c := range []struct {
+		replicas, requestUnits, messages, charge int
+		// atFirst is the number of 429s that are allowed besides. Every slot takes a claim before the
+		// first 429, and those messages then compete for several seconds.
+		atFirst int
+	}{
+		{replicas: 1, requestUnits: 1000, messages: 1000, charge: smallCreate},
+		{replicas: 10, requestUnits: 1000, messages: 2000, charge: smallCreate},
+		{replicas: 1, requestUnits: 1000, messages: 300, charge: claimed},
+		{replicas: 10, requestUnits: 1000, messages: 1000, charge: claimed, atFirst: 5 * 10 * 16},
+	} {
 		for _, hint := range []time.Duration{0, 3 * time.Millisecond, 500 * time.Millisecond} {
-			t.Run(fmt.Sprintf("%d replicas, hint %v", replicas, hint), func(t *testing.T) {
-				var took time.Duration
-				drain := func(s *throttledStore) {
+			t.Run(fmt.Sprintf("%d replicas, %d RU a message, hint %v", c.replicas, c.charge, hint), func(t *testing.T) {
+				withThrottledStore(t, func(s *throttledStore) {
 					if hint == 0 {
-						s.limit(requestUnits) // whose hint is the rest of the second
+						s.limit(c.requestUnits) // whose hint is the rest of the second
 					} else {
-						s.bucket = &tokenBucket{perSecond: requestUnits, hint: hint}
+						s.bucket = &tokenBucket{perSecond: float64(c.requestUnits), hint: hint}
+					}
+					if c.charge == claimed {
+						s.claim(time.Minute, func(worker.Message) { time.Sleep(20 * time.Millisecond) })
 					}
 
-					s.enqueue(messages, "a")
-					s.start(replicas)
-					took = s.drain(messages)
-					require.LessOrEqual(s, s.throttled.Load(), int64(messages/5))
-				}
+					s.enqueue(c.messages, "a")
+					s.start(c.replicas)
+					ideal := time.Duration(c.messages*c.charge) * time.Second / time.Duration(c.requestUnits)
+					require.LessOrEqual(s, s.drain(c.messages), ideal*11/10)
+					require.LessOrEqual(s, s.throttled.Load(), int64(c.messages/5+c.atFirst))
 
-				// A replica that is slowed just before the end still has to finish the messages that it
-				// holds. That depends on the schedule, which no seed fixes, and is rare enough not to
-				// happen twice.
-				withThrottledStore(t, drain)
-				if took > ideal*11/10 && replicas > 1 {
-					withThrottledStore(t, drain)
-				}
-				require.LessOrEqual(t, took, ideal*11/10)
+					var spent float64
+					for _, e := range s.env.Services.History.Events() {
+						spent += e.Charge
+					}
+					require.GreaterOrEqual(s, spent, float64(c.messages*c.charge), "the ideal is too long")
+				})
 			})
 		}
 	}
@@ -273,7 +313,7 @@ func TestThrottling_HotPartitionLetsOthersPass(t *testing.T) {
 	withThrottledStore(t, func(s *throttledStore) {
 		s.config = inPartition(s.T)
 		s.partitioned = true
-		s.bucket = &tokenBucket{perSecond: 100, hint: 20 * time.Millisecond, partition: "hot"}
+		s.bucket = &tokenBucket{perSecond: 200, hint: 20 * time.Millisecond, partition: "hot"}
 
 		began := time.Now()
 		s.enqueue(800, "hot", "cold", "hot", "cool")
@@ -292,22 +332,17 @@ func TestThrottling_HotPartitionLetsOthersPass(t *testing.T) {
 func TestThrottling_KeepsClaims(t *testing.T) {
 	withThrottledStore(t, func(s *throttledStore) {
 		s.config.StoreTimeout = 4 * time.Second
-		s.config.Claim.Lease = 12 * time.Second
 		s.config.Concurrency = 32
 		s.limit(200)
 
 		var calls atomic.Int64
-		s.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
-			_, err := worker.Once(ctx, m, "charge", func(context.Context) (int64, error) {
-				if strings.HasSuffix(m.MessageID, "0") {
-					time.Sleep(30 * time.Second)
-				}
-				return calls.Add(1), nil
-			})
-			if err != nil {
-				return worker.Effects{}, err
+		var calledAt sync.Map // by message ID, which is also the partition
+		s.claim(12*time.Second, func(m worker.Message) {
+			calls.Add(1)
+			calledAt.Store(strconv.Quote(m.MessageID), time.Now())
+			if strings.HasSuffix(m.MessageID, "0") {
+				time.Sleep(30 * time.Second)
 			}
-			return order(ctx, m)
 		})
 
 		s.enqueue(200, "a")
@@ -315,16 +350,20 @@ func TestThrottling_KeepsClaims(t *testing.T) {
 		s.drain(200)
 		require.EqualValues(s, 200, calls.Load())
 
-		written := map[string]time.Time{}
+		written, renewed := map[string]time.Time{}, 0
 		for _, e := range s.env.Services.History.Events() {
 			if len(e.Writes) == 0 {
 				continue
 			}
-			if last, ok := written[e.Partition]; ok {
-				require.Less(s, e.At.Sub(last), s.config.Claim.Lease, "the claim of %s ran out", e.Partition)
+
+			// Until its call, a message may release its claim and take another.
+			if at, ok := calledAt.Load(e.Partition); ok && e.At.After(at.(time.Time)) {
+				renewed++
+				require.Less(s, e.At.Sub(written[e.Partition]), s.config.Claim.Lease, "%s lost its claim", e.Partition)
 			}
 			written[e.Partition] = e.At
 		}
+		require.Greater(s, renewed, 200)
 	})
 }
 
@@ -368,6 +407,31 @@ func TestThrottling_StopsWithinTheDrain(t *testing.T) {
 		began := time.Now()
 		s.stop()
 		require.Less(s, time.Since(began), s.config.DrainTimeout)
+
+		synctest.Wait()
+		counts, err := s.env.Services.Broker.Counts(s.env.Services.Queue.Name)
+		require.NoError(s, err)
+		require.Equal(s, 300, counts.Active+s.count(worker.EventCreated), "%+v", counts)
+	})
+}
+
+func TestThrottling_ReturnsWaitingClaimedMessagesAtOnce(t *testing.T) {
+	withThrottledStore(t, func(s *throttledStore) {
+		var calls atomic.Int64
+		s.claim(time.Minute, func(worker.Message) { calls.Add(1) })
+		s.bucket = &tokenBucket{perSecond: 80, hint: 20 * time.Millisecond} // two messages a second
+
+		s.enqueue(300, "a")
+		s.start(1)
+		time.Sleep(30 * time.Second)
+
+		// Of the 16 messages in the slots, all but a few are waiting for a tick.
+		go s.stop()
+		time.Sleep(100 * time.Millisecond)
+		require.GreaterOrEqual(s, s.count(worker.EventAbandoned), 10)
+
+		s.stop()
+		require.EqualValues(s, s.count(worker.EventCreated), calls.Load())
 
 		synctest.Wait()
 		counts, err := s.env.Services.Broker.Counts(s.env.Services.Queue.Name)

@@ -67,7 +67,7 @@ func (t *transaction) claimAfter(earlier ClaimRecord) ClaimRecord {
 // acquire writes the claim, or judges the record in its place. After an error the claim may be
 // stored, so the next pass repeats the same write.
 func (t *transaction) acquire(ctx context.Context) *result {
-	o, err := t.lease.save(ctx)
+	o, err := t.lease.savePaced(ctx)
 	t.accountLease()
 
 	switch {

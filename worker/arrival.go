@@ -145,6 +145,16 @@ const maxDifferences = 20
 
 // judge returns the result for a store's response.
 func (a *arrival) judge(o Outcome) *result {
+	if o.Existing == nil {
+		if j := Judge(a.commit, o, nil); j.Committed() {
+			return &result{cause: CauseCommitted, outcome: o, judgement: j}
+		}
+	}
+	return a.judgeUnwritten(o)
+}
+
+// judgeUnwritten is [arrival.judge] for a response that has found a record, or has written nothing.
+func (a *arrival) judgeUnwritten(o Outcome) *result {
 	p, existing := a.pipeline, o.Existing
 	arrived := a.commit
 	if existing != nil {
@@ -173,10 +183,8 @@ func (a *arrival) judge(o Outcome) *result {
 			"The key %s was committed by the program %s, so %s has not applied this message. Give each program "+
 				"its own WORKER_CONSUMER and try again. If %[2]s is a former name, discard it.",
 			a.commit.Key, existing.Program, a.commit.Program))
-	case r.judgement.Committed() && existing != nil:
-		return r.as(CauseCommitted, "", otherProgramWarning(a.commit, *existing))
 	case r.judgement.Committed():
-		return r.as(CauseCommitted, "", "")
+		return r.as(CauseCommitted, "", otherProgramWarning(a.commit, *existing))
 	case r.judgement == Conflict && p.leases.grace.covers(existing.Claim):
 		return r.inProgress(lapsedInOutage)
 	case r.judgement == Conflict:

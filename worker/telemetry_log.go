@@ -117,7 +117,10 @@ func (o *logObserver) Observe(e Event) {
 		return
 	}
 
-	ctx := trace.ContextWithSpanContext(context.Background(), e.Trace)
+	ctx := context.Background()
+	if e.Trace.IsValid() {
+		ctx = trace.ContextWithSpanContext(ctx, e.Trace)
+	}
 	if o.log.Enabled(ctx, l.level) {
 		o.log.LogAttrs(ctx, l.level, l.text, append(attrsOf(e), count...)...) //nolint:sloglint // l.text is a constant
 	}

@@ -82,19 +82,16 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 		return
 	}
 
-	*t = transaction{
-		arrival:  newArrival(p, &message, body.IsRequest(m)),
-		handler:  h,
-		admitted: true,
-		locator: locator{
-			pipeline: p,
-			home:     location{message.Key, message.Partition},
-			homeID:   message.DocumentID,
-			earlier:  p.manifest.earlierLocations(m),
-		},
-		need:      newClaimNeed(p),
-		mayRepeat: m.DeliveryCount > 1 || p.manifest.mayRepeatEmbedded(m),
+	*t = transaction{handler: h, admitted: true}
+	t.arrival = newArrival(p, &message, body.IsRequest(m))
+	t.locator = locator{
+		pipeline: p,
+		home:     location{message.Key, message.Partition},
+		homeID:   message.DocumentID,
+		earlier:  p.manifest.earlierLocations(m),
 	}
+	t.need = newClaimNeed(p)
+	t.mayRepeat = m.DeliveryCount > 1 || p.manifest.mayRepeatEmbedded(m)
 
 	found := inspect(h, message)
 	t.setRoute(found.path)

@@ -65,14 +65,15 @@ func (t *transaction) write(ctx context.Context) *result {
 	}
 
 	p, l, c, commit := t.pipeline, t.lease, t.fenced(), t.run.commitCall()
-	p.lateWrites.begin(t.recordKey())
+	key := t.recordKey()
+	p.lateWrites.begin(key)
 	outcome, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) {
 		if l != nil {
 			return l.exclusively(ctx, c, commit)
 		}
 		return commit(ctx, c)
 	})
-	p.lateWrites.end(t.recordKey(), outcome, err)
+	p.lateWrites.end(key, outcome, err)
 	t.account(cost{outcome.Calls, outcome.Charge}, err)
 	if err != nil {
 		return t.run.writeFailed(ctx, err, t.runs)

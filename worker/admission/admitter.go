@@ -54,7 +54,8 @@ func newAdmitter(cfg Config) (*Admitter, error) {
 
 // Admit returns the message for the handler, or the reason to dead-letter it.
 func (a *Admitter) Admit(m *azservicebus.ReceivedMessage) (Message, *reason.Refusal) {
-	msg, refusal, unreadable := a.examine(m)
+	var msg Message
+	refusal, unreadable := a.examine(m, &msg)
 	refusal = cmp.Or(refusal, unreadable)
 	if refusal != nil {
 		return Message{}, refusal
@@ -66,14 +67,16 @@ func (a *Admitter) Admit(m *azservicebus.ReceivedMessage) (Message, *reason.Refu
 // Key returns a message's key and partition even if its body is unreadable, for dead-letter review.
 // If only the partition is missing, it returns the key with the refusal.
 func (a *Admitter) Key(m *azservicebus.ReceivedMessage) (key identity.Key, partition string, refusal *reason.Refusal) {
-	msg, refusal, _ := a.examine(m)
+	var msg Message
+	refusal, _ = a.examine(m, &msg)
 	return msg.Key, msg.Partition, refusal
 }
 
 // Decode returns a message even if it lacks its key or partition, which are then empty, so that a
 // router can find its type. It returns false if the body is unreadable.
 func (a *Admitter) Decode(m *azservicebus.ReceivedMessage) (Message, bool) {
-	msg, _, unreadable := a.examine(m)
+	var msg Message
+	_, unreadable := a.examine(m, &msg)
 	if unreadable != nil {
 		return Message{}, false
 	}
@@ -82,23 +85,23 @@ func (a *Admitter) Decode(m *azservicebus.ReceivedMessage) (Message, bool) {
 	return msg, true
 }
 
-// examine reads a message. refusal reports a missing key or partition, and unreadable a bad body.
+// examine reads m into msg. refusal reports a missing key or partition, and unreadable a bad body.
 // If the key or partition is in a bad body, both are set.
-func (a *Admitter) examine(m *azservicebus.ReceivedMessage) (msg Message, refusal, unreadable *reason.Refusal) {
+func (a *Admitter) examine(m *azservicebus.ReceivedMessage, msg *Message) (refusal, unreadable *reason.Refusal) {
 	if m == nil {
 		m = &azservicebus.ReceivedMessage{}
 	}
 	if a.requests != nil && body.IsRequest(m) {
-		return a.requests.examine(m)
+		return a.requests.examine(m, msg)
 	}
 
-	msg = metadataOf(m)
-	unreadable = a.read(m, &msg)
+	*msg = metadataOf(m)
+	unreadable = a.read(m, msg)
 	if digest := digestOf(m); len(digest) > 0 {
-		unreadable = a.useDigest(m, &msg, digest, unreadable)
+		unreadable = a.useDigest(m, msg, digest, unreadable)
 	}
 	if unreadable != nil && a.keyInBody(msg) {
-		return msg, unreadable, unreadable
+		return unreadable, unreadable
 	}
 
 	msg.Key, refusal = a.key(m, msg)
@@ -106,16 +109,16 @@ func (a *Admitter) examine(m *azservicebus.ReceivedMessage) (msg Message, refusa
 		refusal = unreadable
 	}
 	if refusal != nil {
-		return msg, refusal, unreadable
+		return refusal, unreadable
 	}
 
 	msg.DocumentID = msg.Key.DocumentID()
-	refusal = a.cfg.Partition.assign(m, &msg)
+	refusal = a.cfg.Partition.assign(m, msg)
 
-	return msg, refusal, unreadable
+	return refusal, unreadable
 }
 
-func (a *Admitter) keyInBody(msg Message) bool {
+func (a *Admitter) keyInBody(msg *Message) bool {
 	return a.cfg.KeySource.has(formBody) ||
 		a.cfg.KeySource.has(formCloudEvents) && !binaryEvent(msg.ApplicationProperties)
 }
@@ -135,7 +138,7 @@ func (a *Admitter) read(m *azservicebus.ReceivedMessage, msg *Message) *reason.R
 		return nil
 	}
 
-	msg.Body, msg.envelope, refusal = selectContent(*msg, a.parameters)
+	msg.Body, msg.envelope, refusal = selectContent(msg, a.parameters)
 	if refusal != nil {
 		return refusal
 	}
@@ -203,7 +206,7 @@ const jsonSpace = " \t\r\n"
 
 // selectContent returns the content that the parameters select and its envelope. Without an
 // envelope, both are the same.
-func selectContent(msg Message, r fingerprint.Parameters) (content, envelope []byte, refusal *reason.Refusal) {
+func selectContent(msg *Message, r fingerprint.Parameters) (content, envelope []byte, refusal *reason.Refusal) {
 	content = msg.whole
 	unwrapped := false
 	if r.Unwrap {
@@ -255,7 +258,7 @@ func (a *Admitter) Content(m Message, r fingerprint.Parameters) ([]byte, error) 
 		return m.Body, nil
 	}
 
-	content, _, refusal := selectContent(m, r)
+	content, _, refusal := selectContent(&m, r)
 	if refusal != nil {
 		return nil, refusal
 	}

@@ -71,7 +71,7 @@ func binaryEvent(props map[string]any) bool {
 }
 
 // eventKey builds a key from an event's source and ID.
-func eventKey(msg Message) (identity.Key, *reason.Refusal) {
+func eventKey(msg *Message) (identity.Key, *reason.Refusal) {
 	if !binaryEvent(msg.ApplicationProperties) && !hasSpecVersion(msg.envelope) {
 		return identity.Key{}, noKey(
 			reason.MissingMessageID,

@@ -93,7 +93,7 @@ func (s KeySource) validate(setting string) error {
 
 // compose extracts a composite key, without the consumer. Its kind is string, so that every tool
 // that takes a key takes this one.
-func (s KeySource) compose(m *azservicebus.ReceivedMessage, msg Message) (identity.Key, *reason.Refusal) {
+func (s KeySource) compose(m *azservicebus.ReceivedMessage, msg *Message) (identity.Key, *reason.Refusal) {
 	var values [][]byte
 	for _, part := range s.sources() {
 		k, refusal := part.key(m, msg)

@@ -30,7 +30,7 @@ func (m Message) Envelope() []byte {
 
 // massTransitContent returns the message inside a MassTransit envelope. MassTransit's raw JSON
 // serialiser sends no envelope and puts the types in a property; such a body is returned unchanged.
-func massTransitContent(msg Message, envelope []byte) ([]byte, *reason.Refusal) {
+func massTransitContent(msg *Message, envelope []byte) ([]byte, *reason.Refusal) {
 	if err := fingerprint.Check(envelope, maxDepth+1); err != nil {
 		return nil, explain(err, envelope)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // key extracts the key. The body has been decoded if that was possible.
-func (a *Admitter) key(m *azservicebus.ReceivedMessage, msg Message) (identity.Key, *reason.Refusal) {
+func (a *Admitter) key(m *azservicebus.ReceivedMessage, msg *Message) (identity.Key, *reason.Refusal) {
 	if body.IsRequest(m) && identity.Blank(msg.MessageID) {
 		return identity.Key{}, reason.Refuse(reason.MissingMessageID, "The request has no idempotency key.")
 	}
@@ -35,7 +35,7 @@ func (a *Admitter) key(m *azservicebus.ReceivedMessage, msg Message) (identity.K
 }
 
 // key extracts the key at one source, without the consumer.
-func (s source) key(m *azservicebus.ReceivedMessage, msg Message) (identity.Key, *reason.Refusal) {
+func (s source) key(m *azservicebus.ReceivedMessage, msg *Message) (identity.Key, *reason.Refusal) {
 	k, problem := msg.id, ""
 	switch s.form {
 	case "":
@@ -63,7 +63,7 @@ func (s source) key(m *azservicebus.ReceivedMessage, msg Message) (identity.Key,
 }
 
 // find reads the string or integer at a source, or describes why it cannot.
-func (s source) find(m *azservicebus.ReceivedMessage, msg Message) (k identity.Key, problem string) {
+func (s source) find(m *azservicebus.ReceivedMessage, msg *Message) (k identity.Key, problem string) {
 	switch s.form {
 	case formSession:
 		return identity.Text(msg.SessionID), ""
@@ -140,7 +140,7 @@ func unusable(text string) (code, problem string) {
 }
 
 // noMessageID rejects a message without a usable MessageId.
-func noMessageID(msg Message) *reason.Refusal {
+func noMessageID(msg *Message) *reason.Refusal {
 	if msg.id.Kind == "" {
 		return reason.Refuse(
 			reason.UnsupportedMessageIDType,

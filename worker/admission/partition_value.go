@@ -73,7 +73,7 @@ func (s PartitionSource) assign(m *azservicebus.ReceivedMessage, msg *Message) *
 
 	values := make([]any, s.Levels())
 	for i := range values {
-		value, err := s.value(i, m, *msg)
+		value, err := s.value(i, m, msg)
 		if err == nil {
 			values[i], err = s.levels[i].conversion.apply(value)
 		}
@@ -94,7 +94,7 @@ func (s PartitionSource) assign(m *azservicebus.ReceivedMessage, msg *Message) *
 
 // assignEscaped treats 913 and "913" as one partition: the key tells messages apart.
 func (s PartitionSource) assignEscaped(m *azservicebus.ReceivedMessage, msg *Message) *reason.Refusal {
-	k, problem := s.levels[0].find(m, *msg)
+	k, problem := s.levels[0].find(m, msg)
 	if problem == "" {
 		_, problem = unusable(k.Value)
 	}
@@ -120,9 +120,9 @@ func (s PartitionSource) missing(i int, problem string) *reason.Refusal {
 }
 
 // value returns the unconverted value of level i.
-func (s PartitionSource) value(i int, m *azservicebus.ReceivedMessage, msg Message) (any, error) {
+func (s PartitionSource) value(i int, m *azservicebus.ReceivedMessage, msg *Message) (any, error) {
 	if s.function != nil {
-		return s.function.call(i, msg)
+		return s.function.call(i, *msg)
 	}
 
 	l := s.levels[i]

@@ -55,6 +55,9 @@ type PanicError struct {
 
 func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v", e.Value) }
 
+// errGoexit is the result of a call that ends with runtime.Goexit, as testing.T.FailNow does.
+var errGoexit = &PanicError{Value: "runtime.Goexit was called"}
+
 // Stack returns the stack trace if err wraps a [PanicError], or "".
 func Stack(err error) string {
 	if e, ok := errors.AsType[*PanicError](err); ok {
@@ -80,8 +83,7 @@ func Call[T any](
 ) (T, error) {
 	done := make(chan result[T], 1) // buffered, so that f's goroutine never blocks
 	p.Go(func() {
-		// This error remains if f calls runtime.Goexit, as testing.T.FailNow does.
-		a := result[T]{err: &PanicError{Value: "runtime.Goexit was called"}}
+		a := result[T]{err: errGoexit}
 		defer func() {
 			if v := recover(); v != nil {
 				a.err = &PanicError{Value: v, Trace: debug.Stack()}

@@ -174,7 +174,9 @@ func (c *checker) excused(t trace) bool {
 // inDoubt reports whether a copy of a message may have left a claim that only an operator can end.
 func (c *checker) inDoubt(t trace) bool {
 	copies := c.copiesOf(t)
-	timesOut := c.hasFailure(dependencyHangs, callHangs) // a short handler timeout also ends reads
+	// A short handler timeout also ends reads, and a step's timeout ends the writes of one within it.
+	r := c.routes[t.route]
+	timesOut := c.hasFailure(dependencyHangs, callHangs) || r.companion == nested && r.limit != noLimit
 	interrupted := c.losesLocks() || c.storeFaults && (len(copies) > 1 || timesOut)
 	needsOperator := c.doubtNeedsOperator(t)
 

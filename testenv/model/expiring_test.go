@@ -68,6 +68,10 @@ func (c *checker) overwrittenAfterReread(commit history.Event, m *message, id st
 		}
 
 		reread = reread || ran && e.Key == id && !e.Effect
+		if len(current.Body) == 0 && !foreign(e) && deletes(e, id) {
+			continue // creating and deleting a document only checks that it is absent
+		}
+
 		for _, w := range e.Writes {
 			switch {
 			case w.ID != id:
@@ -83,6 +87,10 @@ func (c *checker) overwrittenAfterReread(commit history.Event, m *message, id st
 	}
 
 	return versions
+}
+
+func deletes(e history.Event, id string) bool {
+	return slices.ContainsFunc(e.Writes, func(w history.Write) bool { return w.ID == id && len(w.Body) == 0 })
 }
 
 // fitsAnswer reports whether a result agrees with what a commit has sent and recorded. Several

@@ -80,7 +80,15 @@ func (c *checker) lostUnrecordedRun(t trace) bool {
 	return t.failure() == poisonPanic || !c.routes[t.route].alwaysRecordsStep() && (refused || c.readsChanged(t))
 }
 
-func (c *checker) metOutage(t trace) bool { return c.storeDown(0, t.at, max(t.at, t.settledAt)) }
+// metOutage does not count the short outage of a busy stop, which ends within every drain.
+func (c *checker) metOutage(t trace) bool {
+	var atLeast time.Duration
+	if c.focus == busyStop {
+		atLeast = drainTimeout
+	}
+
+	return c.storeDown(atLeast, t.at, max(t.at, t.settledAt))
+}
 
 // outageWasKnown reports whether the replica that finds a claim in doubt knows that no holder could
 // renew: near the end of an outage it has failed a request, or has run as a program for a minute.

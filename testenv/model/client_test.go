@@ -30,6 +30,10 @@ func (w *world) request(m *message) {
 		for (w.patientClients || try >= 2) && w.elapsed() < w.clientDeadline(m) && !w.insists(m) {
 			time.Sleep(5 * time.Second)
 		}
+		if busy := w.busyTime(); busy > 0 && hopeless == 1 {
+			// All clients reach their deadline together, and may time out behind each other's calls.
+			time.Sleep(busy/2 + rand.N(busy))
+		}
 	}
 
 	w.abandoned.Store(previous.number, previous)

@@ -6,7 +6,8 @@ import (
 )
 
 // focusOnBusyStop stops replicas gracefully while many slow calls wait inside them: for their turn
-// at a common document, or after a rush that was received ahead.
+// at a common document, or after a rush that was received ahead. In some, the store is down during
+// the first part of the drain.
 func (d dice) focusOnBusyStop(s *scenario) {
 	s.withoutFaults()
 	s.claims = true
@@ -53,6 +54,14 @@ func (d dice) focusOnBusyStop(s *scenario) {
 	for i := range s.replicas {
 		at := 3*time.Second + d.duration(4*time.Second)
 		s.incidents = append(s.incidents, incident{at: at, kind: restart, target: i})
+	}
+
+	if d.percent(50) {
+		s.storeFaults = true
+		s.outagesOnly = true
+		at := s.incidents[len(s.incidents)-1].at - d.duration(time.Second)
+		length := 2*time.Second + d.duration(drainTimeout/2)
+		s.incidents = append(s.incidents, incident{at: at, kind: storeOutage, length: length})
 	}
 }
 

@@ -137,6 +137,9 @@ type Permit struct {
 	message int64
 }
 
+// Exempt returns a permit that no breaker has given, so its report changes no breaker's state.
+func Exempt(message int64) Permit { return Permit{epoch: -1, message: message} }
+
 // TryAcquire returns a permit if the message may be committed immediately.
 func (b *Breaker) TryAcquire(message int64) (Permit, bool) {
 	b.mu.Lock()
@@ -161,15 +164,6 @@ func (b *Breaker) tryLocked(message int64) (Permit, bool) {
 // Acquire waits for a permit to commit a message. It returns [ErrNoPermit] if ctx ends or stop is
 // closed first.
 func (b *Breaker) Acquire(ctx context.Context, stop <-chan struct{}, message int64) (Permit, error) {
-	return b.acquire(ctx, stop, message, true)
-}
-
-// AcquireUnlessOpen is like [Breaker.Acquire], but gives up as soon as the breaker is open.
-func (b *Breaker) AcquireUnlessOpen(ctx context.Context, message int64) (Permit, error) {
-	return b.acquire(ctx, nil, message, false)
-}
-
-func (b *Breaker) acquire(ctx context.Context, stop <-chan struct{}, message int64, whileOpen bool) (Permit, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -180,9 +174,6 @@ func (b *Breaker) acquire(ctx context.Context, stop <-chan struct{}, message int
 	for {
 		if p, ok := b.tryLocked(message); ok {
 			return p, nil
-		}
-		if b.state == Open && !whileOpen {
-			return Permit{}, ErrNoPermit
 		}
 
 		select {

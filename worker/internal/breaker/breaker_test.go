@@ -237,7 +237,7 @@ func TestBreaker_SuspectRunsBesideInconclusiveRetries(t *testing.T) {
 	})
 }
 
-func TestBreaker_SuspectWaitsUnlessOpen(t *testing.T) {
+func TestBreaker_SuspectWaitsForTheTrial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Config{Failures: 5, Capacity: 4, Backoff: backoff.Policy{Base: time.Second, Max: time.Minute}})
 		b.config.Notify = func(Change) {}
@@ -249,7 +249,7 @@ func TestBreaker_SuspectWaitsUnlessOpen(t *testing.T) {
 
 		result := make(chan error, 1)
 		go func() {
-			_, err := b.AcquireUnlessOpen(t.Context(), 2)
+			_, err := b.Acquire(t.Context(), nil, 2)
 			result <- err
 		}()
 		synctest.Wait()
@@ -257,9 +257,17 @@ func TestBreaker_SuspectWaitsUnlessOpen(t *testing.T) {
 
 		b.Report(trial, Report{Response: Wrote})
 		require.NoError(t, <-result)
-
-		b.state = Open
-		_, err := b.AcquireUnlessOpen(t.Context(), 3)
-		require.ErrorIs(t, err, ErrNoPermit)
 	})
+}
+
+func TestBreaker_IgnoresExemptReports(t *testing.T) {
+	b := New(Config{Failures: 1, Capacity: 4, Notify: func(Change) {}})
+	before, _ := b.Watch()
+
+	b.Report(Exempt(1), Report{Response: Unavailable})
+	b.Report(Exempt(2), Report{Response: Wrote})
+
+	after, _ := b.Watch()
+	require.Equal(t, before, after)
+	require.Zero(t, b.active)
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
-	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/internal/flow"
 	"github.com/orderworker/orderworker/worker/internal/policy"
@@ -127,8 +126,7 @@ func (d *delivery) attempt(ctx context.Context) policy.Action {
 		switch plan := d.plan(passes); plan.Action {
 		case policy.Hold:
 			d.yieldLineup()
-			// The message keeps its credit, because new messages could not be committed either.
-			due = backoff.SleepUnless(ctx, d.c.stop, plan.Wait)
+			due = d.hold(ctx, plan.Wait)
 		case policy.Retry, policy.Delay:
 			d.yieldLineup()
 			due = d.wait(ctx, plan.Action)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/internal/textfmt"
+	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/flow"
 	"github.com/orderworker/orderworker/worker/internal/policy"
 	"github.com/orderworker/orderworker/worker/internal/waitlist"
@@ -56,6 +57,15 @@ func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
 		return false
 	}
 	return d.admit(ctx)
+}
+
+// hold waits for the store, and reports whether another pass is due. The message keeps its credit,
+// because new messages could not be committed either.
+func (d *delivery) hold(ctx context.Context, wait time.Duration) bool {
+	if d.c.stopping() && d.job.Status().Claimed {
+		return backoff.Sleep(ctx, min(wait, drain.RetryEvery))
+	}
+	return backoff.SleepUnless(ctx, d.c.stop, wait)
 }
 
 // warnOfRestarts reports, once per delivery, that a few more restarts would dead-letter the message.

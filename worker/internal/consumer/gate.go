@@ -175,17 +175,13 @@ func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 	}
 
 	p, err := c.breaker.Acquire(wait, c.stop, d.sequence)
-
-	// Shutdown must not strand the result of a call that only queues behind other commits.
-	if err != nil && ctx.Err() == nil && d.job.Status().Claimed {
-		p, err = c.breaker.AcquireUnlessOpen(ctx, d.sequence)
-	}
-
 	switch {
 	case err == nil:
 		return p, nil
 	case ctx.Err() != nil:
 		return p, interruption(ctx)
+	case d.job.Status().Claimed: // shutdown has ended the probes, and must not strand a call's result
+		return breaker.Exempt(d.sequence), nil
 	}
 	return p, &Denial{Cause: policy.CauseUnavailable, Err: err}
 }

@@ -5,7 +5,7 @@ type situation struct {
 	cause Cause
 	// lockLost is true if the message can no longer be settled.
 	lockLost bool
-	// stopping is true during shutdown, when nothing may wait.
+	// stopping is true during shutdown, when only a claim may wait, and only for the store.
 	stopping bool
 	// triesLeft is true if this delivery has attempts left.
 	triesLeft bool
@@ -80,6 +80,9 @@ func decide(s situation) Action {
 		// The last two deliveries are held for as long as the process lives. If the last were
 		// abandoned or lost, the broker would dead-letter the message for a fault of the store.
 		if !s.stopping && (s.holdLeft || s.pinned || !s.spare()) {
+			return Hold
+		}
+		if s.pinned && s.cause == CauseUnavailable { // until the drain ends
 			return Hold
 		}
 		return abandonOrLeave(s)

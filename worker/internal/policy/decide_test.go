@@ -120,6 +120,7 @@ func TestDecide_ChoosesAction(t *testing.T) {
 		{"store misconfigured", last(situation{cause: CauseMisconfigured, holdLeft: true}), Hold},
 		{"lock too short", first(situation{cause: CauseLockTooShort}), Abandon},
 		{"lock too short on the last delivery", last(situation{cause: CauseLockTooShort}), Leave},
+		{"claim, outage, shutdown", first(situation{cause: CauseUnavailable, pinned: true, stopping: true}), Hold},
 		{"interrupted", first(situation{cause: CauseStopped, stopping: true}), Abandon},
 		{"interrupted on the last delivery", last(situation{cause: CauseStopped, stopping: true}), Leave},
 		{"claimed elsewhere", last(situation{cause: CauseInProgress, holdLeft: true}), Retry},
@@ -162,7 +163,7 @@ func TestDecide_Invariants(t *testing.T) {
 			require.Equal(t, Leave, a, "settled without a lock: "+name)
 		}
 
-		if s.stopping {
+		if s.stopping && (!s.pinned || s.cause != CauseUnavailable) {
 			require.NotContains(t, []Action{Retry, Hold, Delay}, a, "waits during shutdown: "+name)
 		}
 

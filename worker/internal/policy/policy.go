@@ -97,7 +97,7 @@ type Facts struct {
 	// LockLost is true if the message can no longer be settled.
 	LockLost bool
 
-	// Stopping is true during shutdown, when nothing may wait.
+	// Stopping is true during shutdown, when only a claim may wait, and only for the store.
 	Stopping bool
 	// Crowded is true if the worker should avoid parking more messages.
 	Crowded bool
@@ -131,7 +131,7 @@ func (c Config) plan(f Facts, s situation, wait time.Duration) Plan {
 	switch {
 	case f.Violated && !s.lost() && !f.Stopping && f.Now.Sub(f.Note.FirstFailure) >= violationTime:
 		return Plan{Action: DeadLetter} // a claim, or a high delivery limit, would prolong the retries
-	case p.Action == Hold && f.Rejected:
+	case p.Action == Hold && f.Rejected && !f.Stopping:
 		p.Action = Retry // other messages may well be committed, so it makes room for them
 	case p.Action == Delay:
 		p.Wait = c.deliveryDelay(f)

@@ -273,7 +273,7 @@ func brokenRule(c Config, f Facts, p Plan) string {
 		return "exactly the committed and ignored messages are completed"
 	case f.LockLost && p.Action != Leave:
 		return "settled without a lock"
-	case f.Stopping && waits:
+	case f.Stopping && waits && (p.Action != Hold || !f.Claimed):
 		return "waits during shutdown"
 	case outage && p.Action == DeadLetter:
 		return "dead-lettered during a downstream outage"

@@ -11,11 +11,15 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 	"github.com/orderworker/orderworker/worker/reason"
 )
+
+var errOverloaded = errors.New("the request was not begun, because the store keeps throttling earlier ones; " +
+	"raise its throughput if this persists")
 
 // A request drives the transaction of one [Request] and turns its result into a response, as a
 // [job] does for a message. It belongs to one goroutine.
@@ -31,6 +35,8 @@ func (r *request) commit(ctx context.Context, m *azservicebus.ReceivedMessage, h
 
 	switch {
 	case t.refused():
+	case t.exemption == nil && !pace.From(ctx).Admit(ctx, t.commit.Partition):
+		t.result = *storeFailed(ctx, &UnavailableError{Cause: errOverloaded, RetryAfter: pace.ClientPatience}, 0)
 	case t.need.needed():
 		// A client that disconnects must not interrupt an external call and leave its claim in
 		// doubt.

@@ -2,12 +2,14 @@
 //
 // After a 429, messages wait for a tick before their handler runs. They hold no claim then, and no
 // timeout is running. Work that has begun is never held up, unless its own request is throttled.
+// A client's request waits only briefly for its tick, and is refused if that does not come.
 //
 // The worker puts a [Tracker] into the context of each message, and the store reports to it.
 package pace
 
 import (
 	"maps"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +36,15 @@ type Pacer struct {
 	// suspect is the partition of the latest throttled messages of the shared lane.
 	suspect   string
 	suspected int
+}
+
+// sinceWrite returns how long the store has accepted no write.
+func (p *Pacer) sinceWrite() time.Duration {
+	at := p.wroteAt.Load()
+	if at == nil {
+		return math.MaxInt64
+	}
+	return time.Since(*at)
 }
 
 // laneOf returns the lane of a partition. The caller holds mu.
@@ -100,8 +111,8 @@ func (p *Pacer) serve(l *lane, now time.Time) {
 }
 
 // throttled records a 429. Only the first after a tick counts, so that a message weighs the same
-// however many requests it makes.
-func (p *Pacer) throttled(t *Tracker, hint time.Duration) {
+// however many requests it makes. lasted is the time since the request's first 429.
+func (p *Pacer) throttled(t *Tracker, hint, lasted time.Duration) {
 	if p.OnThrottle != nil {
 		p.OnThrottle()
 	}
@@ -109,7 +120,8 @@ func (p *Pacer) throttled(t *Tracker, hint time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if t.tickAt.IsZero() {
+	// Clients ignore the brief throttling that slows messages, so a backlog makes room for them.
+	if t.tickAt.IsZero() || t.client && lasted < ClientPatience {
 		return
 	}
 

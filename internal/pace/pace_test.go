@@ -114,13 +114,15 @@ func TestPacer_UsesTheThroughputWithFewThrottledRequests(t *testing.T) {
 	}
 }
 
-// throttle starts a message, and has its request throttled and repeated.
+// throttle starts a message, and has its second request throttled and repeated.
 func throttle(t *testing.T, p *pace.Pacer, partition string) {
 	ctx := p.WithTracker(t.Context())
 	tracker := pace.From(ctx)
 	if tick := tracker.Start(partition); tick != nil {
 		<-tick.Ready()
 	}
+
+	tracker.Wrote()
 	require.True(t, tracker.Repeats(ctx).Wait(ctx, 0))
 }
 
@@ -214,6 +216,27 @@ func TestPacer_RepeatsGoFirstAndUrgentOnesDoNotQueue(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		require.LessOrEqual(t, repeat(pace.Urgent(t.Context())), 20*time.Millisecond)
 		commits.Wait()
+	})
+}
+
+func TestPacer_RepeatsStopQueueingWhileNothingIsWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pace.Pacer
+		throttle(t, &p, "p")
+
+		began := time.Now()
+		var commits sync.WaitGroup
+		for range 1000 { // far more than get a tick before they are given up
+			commits.Go(func() {
+				ctx := p.WithTracker(t.Context())
+				if !pace.From(ctx).Repeats(ctx).Wait(ctx, 0) {
+					t.Error("the request was given up")
+				}
+			})
+		}
+
+		commits.Wait()
+		require.InDelta(t, 2.5, time.Since(began).Seconds(), 0.1)
 	})
 }
 

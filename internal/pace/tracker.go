@@ -8,8 +8,18 @@ import (
 	"github.com/orderworker/orderworker/internal/backoff"
 )
 
-// maxPatience limits how long one throttled request is repeated.
-const maxPatience = 5 * time.Second
+const (
+	// maxPatience limits how long one throttled request is repeated. It is also how long a store
+	// must accept no write for that failure to count as an outage.
+	maxPatience = 5 * time.Second
+	// starvedAfter is the time without an accepted write after which repeats need no tick. A slow
+	// lane asks too rarely to compete with other clients, or to tell them from an outage.
+	starvedAfter = maxPatience / 2
+
+	// ClientPatience is how long a client's request waits for a tick, and how long it must stay
+	// throttled to slow later ones.
+	ClientPatience = time.Second
+)
 
 // repeatBackoff applies if the store's hint is shorter.
 var repeatBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: time.Second}
@@ -25,6 +35,7 @@ type Tracker struct {
 	partition string
 	tickAt    time.Time // of the latest tick; zero once a 429 has been counted against it
 	throttled bool
+	client    bool // a client's request, not a message
 }
 
 type (
@@ -54,6 +65,29 @@ func (t *Tracker) Start(partition string) *Tick {
 	return t.pacer.start(t, partition)
 }
 
+// Admit is [Tracker.Start] for a client's request. It waits for the tick, and returns false if the
+// request should be refused instead.
+func (t *Tracker) Admit(ctx context.Context, partition string) bool {
+	t.pacer.mu.Lock()
+	t.client = true
+	t.pacer.mu.Unlock()
+
+	tick := t.Start(partition)
+	if tick == nil {
+		return true
+	}
+
+	select {
+	case <-tick.Ready():
+		return true
+	case <-time.After(ClientPatience):
+	case <-ctx.Done():
+	}
+
+	tick.Leave()
+	return false
+}
+
 // Wrote records that the store has accepted a write.
 func (t *Tracker) Wrote() { t.pacer.wroteAt.Store(new(time.Now())) }
 
@@ -64,6 +98,7 @@ func (t *Tracker) CrowdedOut() bool { return t != nil && t.crowdedOut.Swap(false
 // Repeats times the repetitions of one throttled request.
 type Repeats struct {
 	tracker *Tracker
+	began   time.Time
 	giveUp  time.Time
 	count   int
 }
@@ -75,14 +110,16 @@ func (t *Tracker) Repeats(ctx context.Context) *Repeats {
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(deadline)/2)
 	}
-	return &Repeats{tracker: t, giveUp: time.Now().Add(patience)}
+
+	now := time.Now()
+	return &Repeats{tracker: t, began: now, giveUp: now.Add(patience)}
 }
 
 // Wait records a 429, and waits until the request may be sent again. It returns false if the
 // request should fail instead. hint is the store's retry delay.
 func (r *Repeats) Wait(ctx context.Context, hint time.Duration) bool {
 	t := r.tracker
-	t.pacer.throttled(t, hint)
+	t.pacer.throttled(t, hint, time.Since(r.began))
 
 	patient, cancel := context.WithDeadline(ctx, r.giveUp)
 	defer cancel()
@@ -93,8 +130,7 @@ func (r *Repeats) Wait(ctx context.Context, hint time.Duration) bool {
 		return true
 	}
 
-	wroteAt := t.pacer.wroteAt.Load()
-	t.crowdedOut.Store(wroteAt != nil && time.Since(*wroteAt) < maxPatience)
+	t.crowdedOut.Store(t.pacer.sinceWrite() < maxPatience)
 	return false
 }
 
@@ -103,16 +139,21 @@ func (r *Repeats) awaitTick(ctx context.Context) bool {
 		return true
 	}
 
-	tick := r.tracker.pacer.repeat(r.tracker)
+	p := r.tracker.pacer
+	tick := p.repeat(r.tracker)
 	if tick == nil {
 		return true
 	}
 
-	select {
-	case <-tick.Ready():
-		return true
-	case <-ctx.Done():
-		tick.Leave()
-		return false
+	for ctx.Err() == nil && p.sinceWrite() < starvedAfter {
+		select {
+		case <-tick.Ready():
+			return true
+		case <-time.After(starvedAfter - p.sinceWrite()):
+		case <-ctx.Done():
+		}
 	}
+
+	tick.Leave()
+	return ctx.Err() == nil
 }

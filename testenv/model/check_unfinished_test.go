@@ -44,12 +44,12 @@ func (c *checker) checkUnfinishedRequests() {
 	}
 }
 
-// lastRunRejected reports whether the handler rejected in its last run for a key before an event.
+// lastRunRejected reports whether the handler rejected in its last run for a key before an event. A
+// run that fails without a call does not count, because it adds nothing to answer.
 func (c *checker) lastRunRejected(t trace, before int) bool {
-	for _, e := range slices.Backward(c.events) {
-		if e.Op == opEnd && e.Seq < before && c.traces[e.Sequence-1].identity() == t.identity() {
-			return verb(e.Note) == reject
-		}
-	}
-	return false
+	runs := slices.DeleteFunc(c.runsOf(t, before), func(run []history.Event) bool {
+		return endedWith("")(run) && !slices.ContainsFunc(run, isCall)
+	})
+
+	return len(runs) > 0 && endedWith(reject)(runs[len(runs)-1])
 }

@@ -83,6 +83,11 @@ func (c *checker) checkUncommitted(t trace, earliest int) (place int) {
 // explains reports whether the model settles a message as observed without changing s.
 func (c *checker) explains(s state, t trace) bool {
 	want := s.process(c.routes[t.route], t.message)
+	conflicts := want.outcome == contentConflict
+	if conflicts && t.outcome != contentConflict && c.releasedAfter(s, t) {
+		want = s.handle(c.routes[t.route], t.message)
+	}
+
 	switch {
 	case t.outcome == contentConflict && c.claimMayLapse(s, t):
 		return false
@@ -97,13 +102,27 @@ func (c *checker) explains(s state, t trace) bool {
 
 	// A conflict shows only once the handler returns, because it may ask for no record. So does a
 	// duplicate of a message that asked for none.
-	runs := want.outcome == contentConflict || c.keyIsReusable(s, t)
+	runs := conflicts || c.keyIsReusable(s, t)
 	want = s.handle(c.routes[t.route], t.message)
 	if runs && want.outcome == t.outcome && (t.outcome == handlerError || t.outcome == handlerPanic) {
 		return true
 	}
 
 	return want.repeatable && t.outcome == completed && (maps.Equal(want.documents, s.documents) || c.importedTwice(t))
+}
+
+// releasedAfter reports whether a message's key became free between s and its settlement. A claim
+// that is released counts as no record, so it does not invalidate what was read while it stood.
+func (c *checker) releasedAfter(s state, t trace) bool {
+	if _, seen := s.inbox[t.identity()]; seen {
+		return false
+	}
+
+	return slices.ContainsFunc(c.statesOf(t), func(later state) bool {
+		_, claimed := later.claimed[t.identity()]
+		_, seen := later.inbox[t.identity()]
+		return later.since > s.since && !claimed && !seen
+	})
 }
 
 // keyIsReusable reports whether the record of a message's key is that of another message, whose

@@ -141,9 +141,10 @@ func authorOf(arrivals []*message, s stored, start, at time.Time) *message {
 			return m.via == viaHTTP && sameKey && m.at <= s.Request.EnqueuedAt.Sub(start)
 		}
 
-		// An operator's attempts have the sequence number of their dead letter. An edit's key is also
-		// a part of its timeout's.
-		sameKey := strings.Contains(s.Request.Key, editedKey) == strings.Contains(m.key, editedKey)
+		// An operator's attempts have the sequence number of their dead letter, so only the key tells
+		// an edit from its original. A timeout's key may or may not contain its sender's.
+		sameKey := strings.Contains(s.Request.Key, editedKey) == strings.HasPrefix(m.key, editedKey) ||
+			m.sender != nil && m.corrects == nil
 		return m.sequence == s.Request.SequenceNumber && m.at <= at.Sub(start) && sameKey && !m.wroteNothing
 	}
 

@@ -63,6 +63,19 @@ func (c *checker) calm() time.Duration {
 	return calm + c.busyTime()
 }
 
+// failsUntil returns when a message's failure ends. If its route has an outage, the worker may blame
+// that, and retry the message only afterwards.
+func (c *checker) failsUntil(t trace) time.Duration {
+	until := t.failure().end()
+	for _, other := range c.arrivals {
+		if t.failure().temporary() && other.route == t.route {
+			until = max(until, other.failure().end())
+		}
+	}
+
+	return until
+}
+
 // checkLiveness checks that every message is settled, and a healthy one soon after nothing that it
 // depends on is in its way.
 func (c *checker) checkLiveness() {
@@ -76,7 +89,7 @@ func (c *checker) checkLiveness() {
 
 		ready, bound := max(t.at, sessionFree[t.session]), idleBound
 		if c.faulty() || c.hasFailure(dependencyHangs, callHangs) || t.failure().temporary() {
-			ready = max(ready, calm, t.failure().end())
+			ready = max(ready, calm, c.failsUntil(t))
 			bound = recoveryBound
 		}
 		if (c.faulty() || t.failure().temporary()) && !c.alwaysClaimed(t) && len(t.commits) == 0 {

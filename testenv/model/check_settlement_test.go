@@ -38,7 +38,7 @@ func (c *checker) checkSettlements() {
 
 func (c *checker) checkCommitted(t trace, earliest int) {
 	last := c.states[t.partition][t.settledIn]
-	if t.session != "" { // later messages of the session must not affect the outcome
+	if t.session != "" && !c.reusedByOtherSession(t) { // later messages of its own must not affect the outcome
 		last = c.states[t.partition][min(t.commits[0], t.settledIn)]
 	}
 
@@ -54,6 +54,14 @@ func (c *checker) checkCommitted(t trace, earliest int) {
 	case t.commits[0] > t.settledIn:
 		c.report("completed before its commit", "%v", t.message)
 	}
+}
+
+// reusedByOtherSession reports whether a message was applied without a record, and one outside its
+// session then committed its key. Nothing orders that commit after a redelivery.
+func (c *checker) reusedByOtherSession(t trace) bool {
+	return t.committed.repeatable && slices.ContainsFunc(c.copiesOf(t), func(other trace) bool {
+		return other.session != t.session && len(other.commits) > 0 && other.commits[0] <= t.settledIn
+	})
 }
 
 func (c *checker) checkUncommitted(t trace, earliest int) (place int) {

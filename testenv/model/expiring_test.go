@@ -33,6 +33,12 @@ func (c *checker) expected(e history.Event, m *message, before state, after docu
 
 	for _, v := range views {
 		want := v.handle(r, m)
+
+		// The store checks an insert or a condition against what it has, whatever was read.
+		late := before.handleOn(v.documents, r, m)
+		if !want.commits && late.commits && c.fitsAnswer(e, m, late) && maps.Equal(late.documents, after) {
+			return late
+		}
 		if !want.commits || !c.fitsAnswer(e, m, want) {
 			continue
 		}

@@ -83,8 +83,11 @@ func (s state) process(r route, m *message) result {
 }
 
 // handle returns the result of a message whose key is new.
-func (s state) handle(r route, m *message) result {
-	a, value := r.decide(s.documents, m.Amount)
+func (s state) handle(r route, m *message) result { return s.handleOn(s.documents, r, m) }
+
+// handleOn is handle for a handler that has read other documents than those it writes to.
+func (s state) handleOn(read documents, r route, m *message) result {
+	a, value := r.decide(read, m.Amount)
 	switch {
 	case m.failure() == poisonError:
 		return result{outcome: handlerError}

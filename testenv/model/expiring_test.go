@@ -74,8 +74,9 @@ func (c *checker) overwrittenAfterReread(commit history.Event, m *message, id st
 		}
 
 		reread = reread || ran && e.Key == id && !e.Effect
-		if len(current.Body) == 0 && !foreign(e) && deletes(e, id) {
-			continue // creating and deleting a document only checks that it is absent
+		// Creating and deleting a document only checks that it is absent. The commit may insert it.
+		if len(current.Body) == 0 && !foreign(e) && (deletes(e, id) || e.Seq == commit.Seq) {
+			continue
 		}
 
 		for _, w := range e.Writes {

@@ -95,6 +95,9 @@ func (c *checker) checkLiveness() {
 		if (c.faulty() || t.failure().temporary()) && !c.alwaysClaimed(t) && len(t.commits) == 0 {
 			bound += time.Minute // as a redelivery, it waits for a write that may still land
 		}
+		if (c.faulty() || t.failure().temporary()) && c.alwaysClaimed(t) && c.routes[t.route].call == reconciledCall {
+			bound += time.Minute // so do a reconciler's effects if they are refused, since they hold no lease
+		}
 		if t.failure().temporary() && (c.focus == rollback || c.migration != noMigration) {
 			bound += retrySpread // late restarts use up deliveries, and the last ones have the longest delays
 		}

@@ -88,7 +88,10 @@ func (c *checker) mayBeGivenUp(t trace) bool {
 		since := t.settledAt - e.At.Sub(c.start)
 		return e.Op == opStop && since >= 0 && since <= drain
 	})
-	failing := !c.healthy(t) || c.behindClaim(t)
+
+	// A store outage may hold a message that has failed until it is too late for a retry.
+	heldBack := t.failure().temporary() && c.storeDown(0, t.expiresAt()-recoveryBound, t.settledAt)
+	failing := !c.healthy(t) || c.behindClaim(t) || heldBack
 
 	return left <= time.Second && failing || left <= expiryMargin+time.Second && stopping
 }

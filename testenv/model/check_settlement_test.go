@@ -213,7 +213,9 @@ func (c *checker) inDoubt(t trace) bool {
 		}
 
 		unfinished := interrupted || t.Failure.leavesDoubt() || !c.healthy(t)
-		givenUp := t.outcome == ttlExpired // no policy takes over from a dead letter
+
+		// No policy takes over from a dead letter, even if the documents have changed since.
+		givenUp := t.outcome == ttlExpired || t.outcome == claimExpired && unfinished && c.doubtNeedsOperator(t)
 		return needsOperator && unfinished || c.mayLoseRace(t) || c.lostResult(t) || givenUp
 	})
 }

@@ -36,7 +36,7 @@ func (r *request) commit(ctx context.Context, m *azservicebus.ReceivedMessage, h
 	switch {
 	case t.refused():
 	case t.exemption == nil && !pace.From(ctx).Admit(ctx, t.commit.Partition):
-		t.result = *storeFailed(ctx, &UnavailableError{Cause: errOverloaded, RetryAfter: pace.ClientPatience}, 0)
+		t.turnAway(ctx, &UnavailableError{Cause: errOverloaded, RetryAfter: pace.ClientPatience})
 	case t.need.needed():
 		// A client that disconnects must not interrupt an external call and leave its claim in
 		// doubt.

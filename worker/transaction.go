@@ -177,6 +177,9 @@ func (t *transaction) lookAndTry(ctx context.Context, g consumer.Gate) *result {
 // interrupt stores why there is no next pass.
 func (t *transaction) interrupt(err error) { t.result = *denied(err).after(&t.result) }
 
+// turnAway stores the store's failure as the reason why there is no first pass.
+func (t *transaction) turnAway(ctx context.Context, err error) { t.result = *storeFailed(ctx, err, 0) }
+
 // try commits at most one run, and then deals with its reads, late writes, its claim and its turn.
 func (t *transaction) try(ctx context.Context, g consumer.Gate) *result {
 	t.noteLateWrites()

@@ -64,3 +64,35 @@ func TestThrottling_RefusesExcessRequestsAndKeepsWorking(t *testing.T) {
 		require.Equal(s, 60+committed.Load(), calls.Load())
 	})
 }
+
+func TestThrottling_RefusesNoRequestOnceItHasEnded(t *testing.T) {
+	withThrottledStore(t, func(s *throttledStore) {
+		committer, err := worker.NewCommitter(s.config, s.open())
+		require.NoError(s, err)
+		defer committer.Close()
+
+		send := func(caller string, n int, every time.Duration) (refused int64) {
+			var failures atomic.Int64
+			var requests sync.WaitGroup
+			for key := range n {
+				time.Sleep(every)
+				requests.Go(func() {
+					request := worker.Request{Caller: caller, Key: strconv.Itoa(key), Body: []byte(`{}`)}
+					if _, err := committer.Commit(s.Context(), request, s.handler); err != nil {
+						failures.Add(1)
+					}
+				})
+			}
+
+			requests.Wait()
+			return failures.Load()
+		}
+
+		s.limit(25)
+		require.Positive(s, send("overload", 300, 50*time.Millisecond))
+
+		s.limit(0)
+		time.Sleep(6 * time.Second)
+		require.Zero(s, send("burst", 200, time.Millisecond))
+	})
+}

@@ -30,6 +30,8 @@ type Pacer struct {
 	shared lane
 	hot    map[string]*lane
 
+	throttledAt time.Time // of the latest 429, even one that slowed no lane
+
 	// latest is the partition of the latest message, and mixedAt is when that last changed.
 	latest  string
 	mixedAt time.Time
@@ -120,12 +122,14 @@ func (p *Pacer) throttled(t *Tracker, hint, lasted time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
+	now := time.Now()
+	p.throttledAt = now
+
 	// Clients ignore the brief throttling that slows messages, so a backlog makes room for them.
 	if t.tickAt.IsZero() || t.client && lasted < ClientPatience {
 		return
 	}
 
-	now := time.Now()
 	if !t.throttled && t.partition != "" && p.laneOf(t.partition, now) == &p.shared {
 		p.suspectOf(t.partition, now)
 	}

@@ -66,14 +66,20 @@ func (t *Tracker) Start(partition string) *Tick {
 }
 
 // Admit is [Tracker.Start] for a client's request. It waits for the tick, and returns false if the
-// request should be refused instead.
+// request should be refused instead. It refuses none once the throttling has ended, although the
+// lane stays slow for longer.
 func (t *Tracker) Admit(ctx context.Context, partition string) bool {
 	t.pacer.mu.Lock()
 	t.client = true
+	recovered := time.Since(t.pacer.throttledAt) >= maxPatience
 	t.pacer.mu.Unlock()
 
 	tick := t.Start(partition)
 	if tick == nil {
+		return true
+	}
+	if recovered {
+		tick.Leave()
 		return true
 	}
 

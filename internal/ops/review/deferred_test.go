@@ -29,6 +29,7 @@ func (w *fixture) deferAll() {
 		require.NoError(w.t, err)
 		require.NoError(w.t, r.ModifyMessage(w.t.Context(), m, &amqp.ModifyMessageOptions{UndeliverableHere: true}))
 	}
+	require.NoError(w.t, r.Close(w.t.Context())) // or its credit could lock the next dead letter
 }
 
 func TestLocks_ReachDeferredMessages(t *testing.T) {

@@ -188,6 +188,9 @@ func (w *fixture) deadLetterAll(reason any) {
 		require.NoError(w.t, r.RejectMessage(ctx, m,
 			&amqp.Error{Condition: "com.microsoft:dead-letter", Info: map[string]any{"DeadLetterReason": reason}}))
 	}
+
+	// Closing the connection does not wait for the broker, which could still lock the next message.
+	require.NoError(w.t, r.Close(ctx))
 }
 
 // connect opens a connection with all permissions.

@@ -101,8 +101,10 @@ func (c *checker) answered(call history.Event, runs [][]history.Event) bool {
 		}
 	}
 
+	// An Unclaimed route runs before it finds that its content conflicts, and has no say.
+	content := c.arrivals[call.Sequence-1].content
 	runs = slices.DeleteFunc(slices.Clone(runs), func(run []history.Event) bool {
-		return endedWith("")(run) || run[len(run)-1].Seq < call.Seq
+		return endedWith("")(run) || run[len(run)-1].Seq < call.Seq || c.arrivals[run[0].Sequence-1].content != content
 	})
 	if len(runs) == 0 || !endedWith(reject)(runs[len(runs)-1]) {
 		return false

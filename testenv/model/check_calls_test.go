@@ -39,7 +39,8 @@ func (c *checker) mayRepeat(call history.Event, t trace) bool {
 
 	copies := c.copiesOf(t)
 	retried := slices.ContainsFunc(copies, func(t trace) bool {
-		return c.mayLoseRace(t) || !c.healthy(t) || t.Failure.leavesDoubt()
+		resent := t.via == viaHTTP && c.lostResult(t) // no dead letter keeps its client from repeating it
+		return resent || c.mayLoseRace(t) || !c.healthy(t) || t.Failure.leavesDoubt()
 	})
 	needsOperator := slices.ContainsFunc(copies, func(t trace) bool {
 		return t.via != viaHTTP && (t.outcome == claimExpired || c.lostResult(t)) && t.settledAt <= call.At.Sub(c.start)

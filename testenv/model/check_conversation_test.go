@@ -75,8 +75,8 @@ func (c *checker) checkReplay(first trace, id string) {
 		}
 
 		replayed := slices.ContainsFunc(c.events, func(e history.Event) bool {
-			sent := e.Op == history.Send && e.Entity == replies && e.Effect
-			return sent && e.Key == id && e.At.Sub(c.start) >= t.at
+			sent, at := e.Op == history.Send && e.Entity == replies && e.Effect, e.At.Sub(c.start)
+			return sent && e.Key == id && t.at <= at && at < first.at+replayFor // after that, the key may be reused
 		})
 		switch {
 		case first.committed.replays && !replayed:

@@ -1,6 +1,9 @@
 package model_test
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // A marking says which replicas put the routes without a call inside worker.Unclaimed.
 type marking string
@@ -39,12 +42,20 @@ func (c *checker) alwaysClaimed(t trace) bool {
 func (c *checker) neverClaimed(r route) bool { return r.unclaimed && c.unclaimed == markedEverywhere }
 
 // checkUnclaimed checks that such messages cost no claim, unless they continue one that their key
-// has.
+// has. Another message may release that claim after they have seen it.
 func (c *checker) checkUnclaimed() {
-	held := map[string]bool{} // by identity
+	last := map[string]version{}             // by identity
+	releasedAt := map[string]time.Duration{} // likewise, of a message that had to claim
 	for _, v := range c.versions {
-		continues := held[v.author.identity()]
-		held[v.author.identity()] = v.held()
+		identity := v.author.identity()
+		earlier, written := last[identity]
+		last[identity] = v
+
+		held := written && earlier.held()
+		if held && !c.neverClaimed(c.routes[earlier.author.route]) {
+			releasedAt[identity] = v.event.At.Sub(c.start)
+		}
+		continues := held || releasedAt[identity] > v.author.at
 
 		// A claim at an earlier location makes any message with its key a claimed one.
 		if v.held() && !continues && c.neverClaimed(c.routes[v.author.route]) && c.migration == noMigration {

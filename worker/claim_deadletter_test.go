@@ -49,6 +49,29 @@ func TestClaim_DuplicateOfDeadLetterMakesNoCall(t *testing.T) {
 	}
 }
 
+func TestClaim_PolicyAppliesToRepeatOfRefusedRequest(t *testing.T) {
+	t.Parallel()
+
+	for policy, want := range map[worker.ClaimPolicy]struct {
+		err     error
+		charges int
+	}{
+		worker.TakeOver:  {nil, 2},
+		worker.Intervene: {worker.ErrRequestInDoubt, 1},
+	} {
+		withClaims(t, policy, func(b *bank) {
+			b.write(setBalance("a", 0))
+			_, err := b.committer().Commit(b.Context(), bankRequest(), b.openAccount())
+			require.ErrorIs(b, err, worker.ErrUncommittedCall)
+
+			b.write(worker.Delete("a", ""))
+			_, err = b.committer().Commit(b.Context(), bankRequest(), b.openAccount())
+			require.ErrorIs(b, err, want.err)
+			b.requireCharges(want.charges)
+		})
+	}
+}
+
 func TestClaim_RejectionAfterTakeoverAppliesToDuplicates(t *testing.T) {
 	t.Parallel()
 

@@ -89,3 +89,21 @@ func TestDrain_GivesUpOnAStoreThatStaysUnavailable(t *testing.T) {
 		require.Equal(s, 1, s.count(worker.EventAbandoned))
 	})
 }
+
+func TestDrain_StoresTheStepOfAMessageWhoseLockIsLost(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		const outage = 7 * time.Minute
+
+		b.enqueue("1")
+		b.workFor(outage-5*time.Second, b.interruptedTopUp(func() {
+			b.env.Services.Faults.Add(fault.On("servicebus.renew*").Always().Before(fault.Wait(time.Hour)))
+			b.storeOutage(outage)
+		}))
+
+		time.Sleep(10 * time.Minute)
+		b.work(b.topUp(nil))
+		b.requireOneTopUp()
+	})
+}

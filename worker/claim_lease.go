@@ -9,6 +9,7 @@ import (
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/worker/admission"
+	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/steps"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
@@ -109,15 +110,11 @@ func (l *lease) savePaced(ctx context.Context) (Outcome, error) {
 	return o, err
 }
 
-// saveEventually repeats save in the background until the store responds or stop is closed.
-func (l *lease) saveEventually(ctx context.Context, stop <-chan struct{}) {
-	l.calls.pool.Go(func() {
-		for backoff.SleepUnless(ctx, stop, l.renewEvery) {
-			_, err := l.save(ctx)
-			if err == nil || !classify(err).outage() || supervise.Stuck(err) != nil {
-				return
-			}
-		}
+// saveEventually repeats save in the background until the store responds or d is over.
+func (l *lease) saveEventually(ctx context.Context, d *drain.Drain) {
+	d.Retry(ctx, l.renewEvery, func(ctx context.Context) bool {
+		_, err := l.save(ctx)
+		return err == nil || !classify(err).outage() || supervise.Stuck(err) != nil
 	})
 }
 

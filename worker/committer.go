@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/body"
 	"github.com/orderworker/orderworker/worker/identity"
+	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/exchange"
 	"github.com/orderworker/orderworker/worker/internal/grace"
 )
@@ -71,8 +73,8 @@ type Committer struct {
 	responseReporter
 	graceOwner
 	codes responseCodes
-	// stopped is closed by stop, which Close calls.
-	stopped chan struct{}
+	// closing is the drain of the requests whose server has none. Close begins it, through stop.
+	closing *drain.Drain
 	stop    func()
 }
 
@@ -82,8 +84,8 @@ func NewCommitter(c Config, s Store) (*Committer, error) {
 	c = c.withDefaults()
 	c.LookFirst = true // a repeat gets the stored outcome, whatever the handler would decide now
 
-	stopped := make(chan struct{})
-	committer := &Committer{stopped: stopped, stop: sync.OnceFunc(func() { close(stopped) })}
+	closing := drain.New()
+	committer := &Committer{closing: closing, stop: sync.OnceFunc(func() { closing.Begin(releaseTime) })}
 
 	p, err := newPipeline(c, s, pools{}, func(e Event) { committer.observers.observe(e) })
 	if err != nil {
@@ -118,12 +120,15 @@ func (c *Committer) Run(ctx context.Context) {
 	<-ctx.Done()
 }
 
-// Close ends the background attempts to release claims after a store outage; those claims run out
-// instead. It also logs the last minute's response counts. Without [Committer.Run], call it before
+// Close tries for up to two seconds to release the claims that a store outage has left; the rest
+// run out. It also logs the last minute's response counts. Without [Committer.Run], call it before
 // closing the store. It closes neither the store nor the sender, which a [Worker] may share, and
 // may be called more than once.
 func (c *Committer) Close() {
 	c.stop()
+	c.closing.Wait()
+	c.closing.End()
+
 	c.logs.responses.close()
 }
 
@@ -153,7 +158,7 @@ func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Res
 
 	r.commit(ctx, request.message(), request.bind(h))
 	rewordKeyRefusal(&r.t.result)
-	if err := r.finish(ctx, c.stopped); err != nil {
+	if err := r.finish(ctx, cmp.Or(drain.From(ctx), c.closing)); err != nil {
 		c.observers.observe(Event{Kind: EventUnrecorded, DocumentID: r.t.commit.DocumentID, Err: err})
 	}
 

@@ -50,3 +50,21 @@ func TestCommitter_CloseEndsBackgroundWork(t *testing.T) {
 		require.Equal(t, before, store.claims.Load())
 	})
 }
+
+func TestCommitter_CloseStoresTheStepThatAnOutageHasLeft(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		holder := b.committer()
+		_, err := holder.Commit(b.Context(), bankRequest(), b.interruptedTopUp(func() { b.storeOutage(time.Hour) }))
+		require.ErrorIs(b, err, worker.ErrUncommittedCall)
+
+		b.env.Services.Faults.Clear()
+		holder.Close()
+
+		time.Sleep(10 * time.Minute)
+		_, err = b.committer().Commit(b.Context(), bankRequest(), b.topUp(nil))
+		require.NoError(b, err)
+		b.requireOneTopUp()
+	})
+}

@@ -65,9 +65,9 @@ func (r *request) passWithRetries(ctx context.Context, g consumer.Gate) {
 	}
 }
 
-// finish finishes the transaction and sends its outbox. stop is as in [transaction.finish]. The
+// finish finishes the transaction and sends its outbox. d is as in [transaction.finish]. The
 // error means that sent messages could not be marked as sent.
-func (r *request) finish(caller context.Context, stop <-chan struct{}) error {
+func (r *request) finish(caller context.Context, d *drain.Drain) error {
 	// A client that disconnects does not delay the messages, but a deadline is kept.
 	ctx := context.WithoutCancel(caller)
 	if deadline, ok := caller.Deadline(); ok {
@@ -76,7 +76,7 @@ func (r *request) finish(caller context.Context, stop <-chan struct{}) error {
 		defer cancel()
 	}
 
-	r.t.finish(ctx, stop)
+	r.t.finish(ctx, d)
 	r.sending.send(ctx, &r.t.commit, r.t.message.ReplyTo, &r.t.result)
 	return r.sending.markSent(ctx)
 }

@@ -16,7 +16,6 @@ import (
 type engine struct {
 	pipeline *Pipeline
 	pools    pools
-	closed   chan struct{}
 
 	reporting
 	conflicts *conflicts
@@ -33,7 +32,6 @@ var _ consumer.Engine = (*engine)(nil)
 func newEngine(c Config, s Store, h Handler) (*engine, error) {
 	e := &engine{
 		pools:     pools{consumer: supervise.NewPool(), handler: supervise.NewPool(), store: supervise.NewPool()},
-		closed:    make(chan struct{}),
 		conflicts: newConflicts(),
 	}
 
@@ -136,7 +134,6 @@ func (e *engine) Watch(ctx context.Context) error {
 }
 
 func (e *engine) Close() {
-	close(e.closed)
 	e.pipeline.outboxes.close()
 	e.pools.consumer.Close()
 	e.pools.handler.Close()

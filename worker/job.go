@@ -159,7 +159,7 @@ func (j *job) Drop() {
 
 func (j *job) Release(ctx context.Context, deadLettered bool) {
 	j.t.deadLettered = deadLettered
-	j.t.finish(ctx, j.engine.closed)
+	j.t.finish(ctx, j.t.drain)
 }
 
 func (j *job) Send(ctx context.Context) error {

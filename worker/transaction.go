@@ -260,29 +260,23 @@ func (t *transaction) awaitPace(ctx context.Context, g consumer.Gate) *result {
 // finish gives up the turn and the claim after the last pass, even if ctx has ended. It does not
 // change the result. Every transaction that has made a pass ends here.
 //
-// If a store outage prevents the release, it is repeated, because only this process knows whether
-// the claim's last call was made, and with what result. During a drain, finish waits for that.
-// Otherwise it goes on in the background until stop is closed. stop is nil for a caller that could
-// never end that work; its claim then runs out.
-func (t *transaction) finish(ctx context.Context, stop <-chan struct{}) {
+// If a store outage prevents the release, it is repeated until d is over, because only this process
+// knows whether the claim's last call was made, and with what result. d is nil for a caller that
+// could never end that work; its claim then runs out.
+func (t *transaction) finish(ctx context.Context, d *drain.Drain) {
 	t.endTurn(&t.result)
 	l := t.lease
 	if l == nil {
 		return
 	}
 
-	detached := context.WithoutCancel(ctx)
-	first, cancel := context.WithTimeout(detached, releaseTime)
+	first, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
 	defer cancel()
 
 	err := l.end(first, t.ending(&t.result))
-	for err != nil && classify(err).cause == CauseUnavailable && t.drain.Retry(ctx) {
-		_, err = l.save(ctx)
-	}
-
 	t.dropClaim()
-	if err != nil && stop != nil && classify(err).outage() {
-		l.saveEventually(detached, stop)
+	if err != nil && classify(err).outage() {
+		l.saveEventually(ctx, d)
 	}
 }
 

@@ -192,7 +192,7 @@ func (c *checker) checkStepKept(call history.Event, t trace) {
 func (c *checker) checkResultStored(returned history.Event, t trace) {
 	deadline := c.start.Add(max(c.calm(), returned.At.Sub(c.start)) + claimLease)
 	stopped := slices.ContainsFunc(c.events, func(e history.Event) bool {
-		return e.Op == opStop && e.Entity == returned.Entity && e.At.Before(deadline)
+		return e.Op == opStop && e.Entity == returned.Entity && e.At.Before(deadline) && !c.leavesTime(e, returned, t)
 	})
 
 	// Another attempt may take the claim over first.
@@ -204,6 +204,20 @@ func (c *checker) checkResultStored(returned history.Event, t trace) {
 	if !settled && !stopped {
 		c.report("result not recorded", "event %d: step %s of %v", returned.Seq, returned.Key, t.message)
 	}
+}
+
+// leavesTime reports whether a replica can store a call's result before it exits: it stops
+// gracefully, and the store is up for the last seconds of its drain. A committer outside a program
+// has no drain.
+func (c *checker) leavesTime(stop, returned history.Event, t trace) bool {
+	end := stop.At.Sub(c.start)
+	if c.whole || t.via != viaHTTP {
+		end += drainTimeout
+	}
+	from := end - 2*requestTimeout
+
+	return stop.Note != string(kill) && !c.randomStoreFaults() && returned.At.Sub(c.start) < from &&
+		!c.storeDown(0, from, end)
 }
 
 // calledBefore reports whether the provider has had a message's call before an event.

@@ -108,6 +108,14 @@ func (d dice) focusOnChargeOutage(s *scenario) {
 	s.incidents = append(s.incidents, incident{at: changed, kind: foreignWrite, id: price})
 
 	s.lateClients = d.percent(40)
+
+	if d.percent(40) { // a deployment, while the request that holds the result has long been answered
+		s.restarts = true
+		for i := range s.replicas {
+			at := longOutage - drainTimeout/2 + d.duration(drainTimeout)
+			s.incidents = append(s.incidents, incident{at: at, kind: restart, target: i})
+		}
+	}
 }
 
 // applyContestedKey sends two contents under one key, and kills the replicas while one of them has

@@ -113,6 +113,7 @@ func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(conte
 
 	return func(ctx context.Context) error {
 		defer server.Close()
+		defer stop.End()
 
 		log.LogAttrs(ctx, slog.LevelInfo, "serving HTTP routes", slog.String("address", listener.Addr().String()))
 		failed := make(chan error, 1)
@@ -132,6 +133,7 @@ func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(conte
 			log.LogAttrs(ctx, slog.LevelWarn, "HTTP requests cancelled at the drain timeout")
 		}
 
+		stop.Wait()
 		return nil
 	}, nil
 }

@@ -90,7 +90,7 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 	defer stopRenewing()
 
 	action := d.attempt(ctx)
-	d.release(ctx, action)
+	d.job.Release(ctx, action == policy.DeadLetter)
 	if hung := d.job.Status().Hung; hung != nil {
 		d.ticket.Surrender(hung)
 	}
@@ -102,18 +102,6 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 		return policy.Leave
 	}
 	return action
-}
-
-// release ends the job's claim. During a drain that waits for the store, but never until it is too
-// late to return the message.
-func (d *delivery) release(ctx context.Context, action policy.Action) {
-	if action != policy.Complete && action != policy.DeadLetter {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, policy.Life(d.expires, time.Now()))
-		defer cancel()
-	}
-
-	d.job.Release(ctx, action == policy.DeadLetter)
 }
 
 // queueForSettlement waits until another message may be settled. Sessions have a separate limit,

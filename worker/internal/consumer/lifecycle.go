@@ -71,15 +71,19 @@ func (c *Consumer) shutdown(loops *sync.WaitGroup, forceStop context.CancelCause
 	// still arrive.
 	stopLoops(loops)
 
-	// 2. Drain in-flight messages, renewing their locks. Waiting messages are abandoned only now:
-	// with credit outstanding they would come straight back, using up a delivery each time.
+	// 2. Drain in-flight messages, renewing their locks, and store the claims that an outage has
+	// left. Waiting messages are abandoned only now: with credit outstanding they would come straight
+	// back, using up a delivery each time.
 	c.starting.Lock()
 	c.drain.Begin(c.config.DrainTimeout)
 	c.starting.Unlock()
 
 	done := make(chan struct{})
-	go func() { c.deliveries.Wait(); close(done) }()
-	if !waitFor(done, c.abort, c.config.DrainTimeout) {
+	go func() { c.deliveries.Wait(); c.drain.Wait(); close(done) }()
+	drained := waitFor(done, c.abort, c.config.DrainTimeout)
+	c.drain.End()
+
+	if !drained {
 		// 3. Cancel the remaining handlers and abandon their messages while the connection is open.
 		close(c.forceStop)
 		forceStop(ErrStopping)

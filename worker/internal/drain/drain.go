@@ -8,6 +8,7 @@ package drain
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
@@ -21,20 +22,30 @@ const RetryEvery = time.Second / 2
 type Drain struct {
 	begun   chan struct{}
 	halfway chan struct{}
-	over    chan struct{}
+	over    context.Context //nolint:containedctx // a signal for context.AfterFunc, not a request scope
+	end     context.CancelFunc
+
+	mu       sync.Mutex
+	retrying int           // calls of Retry that have not finished
+	idle     chan struct{} // closed when the last of them does
 }
 
 // New returns a drain that has not begun.
 func New() *Drain {
-	return &Drain{begun: make(chan struct{}), halfway: make(chan struct{}), over: make(chan struct{})}
+	d := &Drain{begun: make(chan struct{}), halfway: make(chan struct{})}
+	d.over, d.end = context.WithCancel(context.Background())
+	return d
 }
 
 // Begin starts a drain that may last for timeout. It may be called only once.
 func (d *Drain) Begin(timeout time.Duration) {
 	close(d.begun)
 	time.AfterFunc(timeout/2, func() { close(d.halfway) })
-	time.AfterFunc(timeout, func() { close(d.over) })
+	time.AfterFunc(timeout, d.end)
 }
+
+// End gives up what is still retried, whether or not the drain has begun.
+func (d *Drain) End() { d.end() }
 
 // Begun returns a channel that is closed by [Drain.Begin].
 func (d *Drain) Begun() <-chan struct{} {
@@ -52,14 +63,55 @@ func (d *Drain) Halfway() <-chan struct{} {
 	return d.halfway
 }
 
-// Retry waits before another attempt, and reports whether one is due. None is before the drain has
-// begun, or once it or ctx has ended.
-func (d *Drain) Retry(ctx context.Context) bool {
-	select {
-	case <-d.Begun():
-		return backoff.SleepUnless(ctx, d.over, RetryEvery)
-	default:
-		return false
+// Retry calls try in the background until it reports that it is done, or the drain is over. It
+// waits for pause before each call, but for no more than [RetryEvery] once the drain has begun.
+// try gets the values of ctx. A nil Drain retries nothing, because nothing would end that work.
+func (d *Drain) Retry(ctx context.Context, pause time.Duration, try func(context.Context) (done bool)) {
+	if d == nil {
+		return
+	}
+
+	d.add(1)
+	go func() {
+		defer d.add(-1)
+
+		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		defer cancel()
+		defer context.AfterFunc(d.over, cancel)()
+
+		for backoff.Sleep(d.over, RetryEvery) {
+			backoff.SleepUnless(d.over, d.begun, pause-RetryEvery)
+			if d.over.Err() != nil || try(ctx) {
+				return
+			}
+		}
+	}()
+}
+
+func (d *Drain) add(delta int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	if d.retrying == 0 {
+		d.idle = make(chan struct{})
+	}
+	d.retrying += delta
+	if d.retrying == 0 {
+		close(d.idle)
+	}
+}
+
+// Wait returns once nothing is retried, or the drain is over.
+func (d *Drain) Wait() {
+	d.mu.Lock()
+	idle := d.idle
+	d.mu.Unlock()
+
+	if idle != nil {
+		select {
+		case <-idle:
+		case <-d.over.Done():
+		}
 	}
 }
 

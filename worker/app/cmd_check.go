@@ -169,6 +169,12 @@ func (r *checkReport) checkProgram(ctx context.Context, sys system, store driver
 		r.addFinding(driver.Warning, w.about, w.fix, "%s", w.problem)
 	}
 
+	// Only a warning, because an operator may run check without the secrets that the routes need.
+	_, err = newMux(env.routes)
+	if err != nil && r.config.Listen.HTTP != settings.Off {
+		r.addFinding(driver.Warning, "routes", "With these settings, run does not start.", "%v", err)
+	}
+
 	r.config.program.Handler = env.handler
 	for _, p := range env.problems(ctx) {
 		r.addFinding(driver.Fault, "program", "The worker is not ready until this check passes.", "%s: %s", p.Part,

@@ -44,7 +44,13 @@ func TestRoutes_AreValidatedAtStartup(t *testing.T) {
 		return subscriber().Handler, nil
 	})
 
-	newDeployment(t).rejects(p, 2, `invalid HTTP route "POST /orders": workerhttp: API.Authenticate is nil`, "run")
+	const problem = `invalid HTTP route "POST /orders": workerhttp: API.Authenticate is nil`
+	d := newDeployment(t)
+	d.rejects(p, 2, problem, "run")
+
+	code, stdout, stderr := d.Command(p, "", "check")
+	require.Zero(t, code, stderr)
+	require.Contains(t, stdout, problem)
 }
 
 func TestRoutes_ReadDocumentsAndAreCounted(t *testing.T) {

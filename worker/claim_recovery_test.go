@@ -95,6 +95,21 @@ func TestOnceOnly_ResolveWithoutStepsRunsHandler(t *testing.T) {
 	})
 }
 
+func TestClaimExpired_AsksForFindingOnlyAboutCallInDoubt(t *testing.T) {
+	t.Parallel()
+
+	for want, failure := range map[string]error{"No call is in doubt": nil, "resolve the claim": errNoResponse} {
+		withClaims(t, worker.Intervene, func(b *bank) {
+			b.process("1", followedBy(b.topUp(failure), returning(worker.Effects{}, errors.New("busy"))))
+
+			b.config.Claim = worker.ClaimConfig{}
+			r := b.process("1", booking(10))
+			require.Equal(b, reason.ClaimExpired, r.Reason)
+			require.Contains(b, r.Detail, want)
+		})
+	}
+}
+
 func TestOnce_LockLostDuringStoreOutage(t *testing.T) {
 	t.Parallel()
 

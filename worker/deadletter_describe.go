@@ -62,6 +62,13 @@ func describe(r Result, request bool) string {
 		return fmt.Sprintf("Another attempt claimed the key %s at %s and is still in progress.",
 			key, e.Claim.Since.UTC().Format(time.RFC3339))
 	case ClaimExpired:
+		if !e.InDoubt() {
+			return fmt.Sprintf(
+				"Attempt %d for the key %s%s was claimed at %s and never committed. No call is in doubt, so a "+
+					"program with claims turned on can continue it without a finding.",
+				e.Claim.Number, key, byProgram(*e), e.Claim.Since.UTC().Format(time.RFC3339))
+		}
+
 		return fmt.Sprintf(
 			"Attempt %d for the key %s%s was claimed at %s and never committed. %s may have succeeded. "+
 				"Check the external system, then resolve the claim (%s). %s",

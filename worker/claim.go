@@ -74,7 +74,8 @@ const (
 )
 
 // Done reports that the external effect happened. e is committed without running the handler, and
-// may hold only an Outcome. Any remaining [Once] steps are skipped; [StepDone] continues with them.
+// may hold only an Outcome. Pending [Once] steps are recorded with the result null, and any remaining
+// ones are skipped; [StepDone] continues with them.
 func Done(e Effects) Reconciliation {
 	e.resolved = true
 	e.withoutRecord = false // the commit completes the claim

@@ -41,6 +41,26 @@ func TestCommitter_RecordsReconciledOutcomeDespiteWithoutRecord(t *testing.T) {
 	})
 }
 
+func TestReconciler_DoneLeavesNoStepInDoubt(t *testing.T) {
+	t.Parallel()
+
+	for _, effects := range []worker.Effects{worker.Apply(setBalance("a", 10)), worker.Ignore("Refunded")} {
+		withClaims(t, worker.Intervene, func(b *bank) {
+			b.config.Claim.Reconciler = alwaysDone(effects)
+			c, h := b.committer(), b.topUp(errNoResponse)
+
+			_, err := c.Commit(b.Context(), bankRequest(), h)
+			require.Error(b, err)
+			_, err = c.Commit(b.Context(), bankRequest(), h)
+			require.NoError(b, err)
+
+			want := []worker.Step{{Name: "charge", Result: []byte("null"), Supplied: true}}
+			require.Equal(b, want, b.requestClaim(bankRequest()).Steps)
+			b.requireCharges(1)
+		})
+	}
+}
+
 func TestReconciler_IgnoringCompletesClaimWithItsCode(t *testing.T) {
 	t.Parallel()
 

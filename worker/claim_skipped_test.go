@@ -138,7 +138,7 @@ func TestReconciler_DoneKeepsSteps(t *testing.T) {
 
 		b.config.Claim.Reconciler = doneReconciler{}
 		require.True(b, b.process("1", h).Committed())
-		b.requireSteps(worker.Step{Name: "charge"})
+		b.requireSteps(worker.Step{Name: "charge", Result: []byte("null"), Supplied: true})
 	})
 }
 

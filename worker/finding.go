@@ -100,7 +100,7 @@ func (f *finding) commitOutcome(ctx context.Context, outcome []byte) Result {
 		return t.export(res)
 	}
 
-	t.replaceClaim(f.expired)
+	t.replaceClaim(f.expired.Claim, f.expired.Steps)
 	return t.export(t.write(ctx))
 }
 
@@ -109,7 +109,7 @@ func (f *finding) abandon(ctx context.Context) Result {
 	t := f.t
 	t.beginRun(nil)
 	t.prepare(Effects{ignored: erasable.AbandonedCode}, nil)
-	t.replaceClaim(f.expired)
+	t.replaceClaim(f.expired.Claim, f.expired.Steps)
 	return t.export(t.write(ctx))
 }
 

@@ -180,7 +180,8 @@ func callRoute(ctx context.Context, h Handler, m Message) (Effects, error) {
 	}
 
 	if reconciler := inspect(h, m).reconciler; reconciler != nil {
-		effects, err := consult(ctx, reconciler, m, u.lease.ledger.State().Steps)
+		// The steps stay pending in the claim, or after a failed commit the handler would resume with null.
+		effects, _, err := consult(ctx, reconciler, m, u.lease.ledger.State().Steps)
 		resume, resumes := errors.AsType[*resumeError](err)
 		if !resumes {
 			u.lease.ledger.Conclude()

@@ -134,9 +134,12 @@ func (t *transaction) reconcile(ctx context.Context, judged *result) (steps.Hist
 // consultReconciler is [transaction.reconcile] with a reconciler, which runs like a handler.
 func (t *transaction) consultReconciler(ctx context.Context, r Reconciler, judged *result) (steps.History, *result) {
 	expired := judged.outcome.Existing
-	res := t.execute(ctx, HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
+
+	var reconciled []steps.Step // read only if the reconciler has returned
+	res := t.execute(ctx, HandlerFunc(func(ctx context.Context, m Message) (effects Effects, err error) {
 		m.Claim.Origin = expired.Claim.Origin
-		return consult(ctx, r, m, expired.history().Steps)
+		effects, reconciled, err = consult(ctx, r, m, expired.history().Steps)
+		return effects, err
 	}), nil)
 
 	if res.is(CauseIgnored) { // its transaction is rolled back, but the claim still has to be completed
@@ -144,7 +147,7 @@ func (t *transaction) consultReconciler(ctx context.Context, r Reconciler, judge
 		res = nil
 	}
 	if res == nil {
-		t.replaceClaim(expired)
+		t.replaceClaim(expired.Claim, exportSteps(reconciled))
 		return steps.History{}, nil
 	}
 	if resume, ok := errors.AsType[*resumeError](res.err); ok {

@@ -148,10 +148,10 @@ func (t *transaction) prepare(effects Effects, messages []Sending) {
 }
 
 // replaceClaim makes the prepared commit complete another attempt's expired claim.
-func (t *transaction) replaceClaim(expired *Record) {
+func (t *transaction) replaceClaim(expired *ClaimRecord, recorded []Step) {
 	t.advance("replaceClaim")
-	t.commit.Claim = expired.Claim
-	t.commit.Steps = expired.Steps
+	t.commit.Claim = expired
+	t.commit.Steps = recorded
 }
 
 // withdrawCommit gives up the prepared commit, so that the next pass runs the handler again.

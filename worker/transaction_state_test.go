@@ -26,7 +26,7 @@ var makeTransition = map[string]func(*transaction){
 	"claimStored":    func(t *transaction) { t.claimStored(&ClaimRecord{}) },
 	"beginRun":       func(t *transaction) { t.beginRun(nil) },
 	"prepare":        func(t *transaction) { t.prepare(Effects{}, nil) },
-	"replaceClaim":   func(t *transaction) { t.replaceClaim(&Record{}) },
+	"replaceClaim":   func(t *transaction) { t.replaceClaim(nil, nil) },
 	"withdrawCommit": (*transaction).withdrawCommit,
 	"discardRun":     (*transaction).discardRun,
 	"claimCompleted": (*transaction).claimCompleted,

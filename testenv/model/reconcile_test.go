@@ -33,11 +33,18 @@ func (h reconciling) Reconcile(ctx context.Context, m worker.Message) (worker.Re
 
 type stepReconciling struct{ generated }
 
-func (h stepReconciling) Reconcile(_ context.Context, m worker.Message) (worker.Reconciliation, error) {
+func (h stepReconciling) Reconcile(ctx context.Context, m worker.Message) (worker.Reconciliation, error) {
 	arrival, step := h.arrivalOf(m), m.Claim.PendingStep
 	h.replica.log(opDoubt, arrival, step, "reconciler")
 	if !h.replica.world.provider.knowsKey(arrival, step, m.ScopedIdempotencyKey(step)) {
 		return worker.NotDone(), nil
+	}
+
+	// A reconciler may also finish the work itself, which is safe if that work never skips the call.
+	r := h.route
+	plain := r.call == onceLast && r.companion == noCompanion && len(r.rules) == 1 && r.rules[0].then.verb == commit
+	if plain {
+		return reconciling(h).Reconcile(ctx, m)
 	}
 
 	return worker.StepDone(step, arrival.Amount), nil

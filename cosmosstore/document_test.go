@@ -542,6 +542,29 @@ func TestInboxRecord_UnreadableFallsBack(t *testing.T) {
 	})
 }
 
+func TestInboxRecord_UnreadableIsNotAnsweredByOutbox(t *testing.T) {
+	inBubble(t, withInboxRecords(0), func(e *env) {
+		request := func() worker.Commit {
+			c := commit("k", `{}`)
+			c.Documents = nil
+			c.Messages = []worker.Sending{{Name: "Placed", To: "events", MessageID: "id", Line: []byte(`{}`)}}
+			c.Outcome = []byte(`"created"`)
+			return c
+		}
+		first := request()
+		e.commit(first)
+
+		record := first.DocumentID + "~part.inbox-record"
+		e.faults.Add(fault.On(history.ReadDocument).Key(record).Always().Before(fault.Reply(400, 0)))
+		e.faults.Add(fault.On(history.ExecuteBatch).Nth(2).Before(fault.Reply(400, 0)))
+		_, err := e.store.Commit(e.ctx(), request())
+		requireAs[*worker.UncertainError](e.t, err)
+
+		e.faults.Clear()
+		require.Equal(e.t, first.Outcome, e.commit(request()).Existing.Outcome)
+	})
+}
+
 func TestInboxRecord_ReservedNames(t *testing.T) {
 	inBubble(t, withInboxRecords(0), func(e *env) {
 		for _, d := range []worker.Document{

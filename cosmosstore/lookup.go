@@ -152,6 +152,8 @@ func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error
 		case err != nil:
 			return nil, err
 		case readErr != nil && found.attempt() == "": // an ordinary document cannot stand in for it
+		case readErr != nil && stringOf(found.document[storable.MemberType]) == storable.TypeOutbox:
+			// Nor can an outbox, which lacks the outcome: a request would get an empty response.
 		case found.document != nil:
 			l.store.pendingProbe.Store(nil)
 			l.token = found.response.sessionToken

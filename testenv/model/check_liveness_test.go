@@ -63,12 +63,13 @@ func (c *checker) calm() time.Duration {
 	return calm + c.busyTime()
 }
 
-// failsUntil returns when a message's failure ends. If its route has an outage, the worker may blame
-// that, and retry the message only afterwards.
+// failsUntil returns when a message's failure ends. If its route, or the dependency that it names,
+// has an outage, the worker may blame that, and retry the message only afterwards.
 func (c *checker) failsUntil(t trace) time.Duration {
 	until := t.failure().end()
 	for _, other := range c.arrivals {
-		if t.failure().temporary() && other.route == t.route {
+		shared := other.route == t.route || t.namesDependency() && other.namesDependency()
+		if t.failure().temporary() && shared {
 			until = max(until, other.failure().end())
 		}
 	}

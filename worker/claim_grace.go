@@ -7,7 +7,7 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/grace"
 )
 
-const lapsedInOutage = "The claim expired during a store outage, and its holder may still renew it."
+const lapsedInOutage = "The claim may have expired during a store outage, and its holder may still renew it."
 
 // graceOwner lets package app give a worker and a committer one grace period.
 type graceOwner = grace.Owner

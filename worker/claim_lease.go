@@ -3,11 +3,13 @@ package worker
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/internal/pace"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/steps"
@@ -39,10 +41,11 @@ type lease struct {
 	// stopRenewing belongs to the transaction's goroutine.
 	stopRenewing context.CancelFunc
 
-	mu    sync.Mutex
-	claim ClaimRecord
-	stuck <-chan struct{} // open while a store call that ignored its context is running
-	cost  cost
+	mu     sync.Mutex
+	claim  ClaimRecord
+	stored []steps.Step    // as the store has confirmed them
+	stuck  <-chan struct{} // open while a store call that ignored its context is running
+	cost   cost
 }
 
 func newLease(c leaseConfig, message Commit, claim ClaimRecord, history steps.History) *lease {
@@ -53,6 +56,7 @@ func newLease(c leaseConfig, message Commit, claim ClaimRecord, history steps.Hi
 		writing:      make(chan struct{}, 1),
 		stopRenewing: func() {},
 		claim:        claim,
+		stored:       history.Steps,
 	}
 	l.lost, l.markLost = context.WithCancel(context.Background())
 	return l
@@ -83,6 +87,7 @@ func (l *lease) exclusively(
 		l.mu.Lock()
 		l.claim.Number = o.Claim.Number
 		l.claim.ETag = o.Claim.ETag
+		l.stored = state.Steps
 		l.mu.Unlock()
 	}
 	return o, err
@@ -112,10 +117,30 @@ func (l *lease) savePaced(ctx context.Context) (Outcome, error) {
 
 // saveEventually repeats save in the background until the store responds or d is over.
 func (l *lease) saveEventually(ctx context.Context, d *drain.Drain) {
-	d.Retry(ctx, l.renewEvery, func(ctx context.Context) bool {
+	d.Retry(ctx, func(ctx context.Context) bool {
 		_, err := l.save(ctx)
-		return err == nil || !classify(err).outage() || supervise.Stuck(err) != nil
+		if err == nil || !classify(err).outage() || supervise.Stuck(err) != nil {
+			return true
+		}
+
+		if classify(err).cause == CauseMisconfigured { // which only an operator can end
+			backoff.Sleep(ctx, l.renewEvery)
+		}
+		return false
 	})
+}
+
+// unstored returns the names of the steps whose result only this process is known to have.
+func (l *lease) unstored() (names []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, s := range steps.Completed(l.ledger.State().Steps) {
+		if !slices.ContainsFunc(l.stored, func(o steps.Step) bool { return o.Name == s.Name && !o.Pending() }) {
+			names = append(names, textfmt.Clip(s.Name, maxLabel))
+		}
+	}
+	return names
 }
 
 // keepAlive renews the claim until ctx ends, stopRenewing is called or the claim is lost.

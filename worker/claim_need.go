@@ -1,7 +1,10 @@
 package worker
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/orderworker/orderworker/worker/internal/steps"
@@ -111,4 +114,21 @@ type knownCalls struct {
 
 	// answered is true if the handler has rejected the request in view of every call.
 	answered bool
+	// unstored names the completed steps whose results the store has not accepted.
+	unstored []string
+}
+
+// warnIfUnstored reports the calls that are known to have succeeded, but that the store shows as in
+// doubt. If the process ends first, an operator has only this entry to go by.
+func (k *knownCalls) warnIfUnstored(ctx context.Context, log *slog.Logger, c *Commit) {
+	if len(k.unstored) == 0 {
+		return
+	}
+
+	log.LogAttrs(ctx, slog.LevelWarn, "the result of an external call is not stored yet",
+		slog.String("message_id", c.MessageID),
+		slog.String("document_id", c.DocumentID),
+		slog.String("detail", fmt.Sprintf("The steps %q are done, but the store is unavailable. If this process "+
+			"ends before the store is back, they are in doubt.", k.unstored)),
+		slog.String("fix", "Keep the replica running until the store is back."))
 }

@@ -3,8 +3,10 @@ package worker_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -247,6 +249,67 @@ func TestCommitter_WaitsForHolderAfterOutageThatOnlyItsWorkerSaw(t *testing.T) {
 		_, err = other.Commit(b.Context(), request, h)
 		require.NoError(b, err)
 		b.requireOneTopUp()
+	})
+}
+
+func TestCommitter_WaitsForHolderIfItStartsAfterOutage(t *testing.T) {
+	t.Parallel()
+
+	for name, start := range map[string]func(context.Context, *bank, *worker.Committer){
+		"by itself": func(ctx context.Context, _ *bank, c *worker.Committer) { go c.Run(ctx) },
+		"in a program": func(_ context.Context, b *bank, c *worker.Committer) {
+			w, err := worker.New(b.config, b.env.Broker(), b.open(), b.topUp(nil))
+			require.NoError(b, err)
+			grace.Share(c, w)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withClaims(t, worker.TakeOver, func(b *bank) {
+				ctx, stop := context.WithCancel(b.Context())
+				defer stop()
+
+				h := b.interruptedTopUp(sync.OnceFunc(func() { b.storeOutage(time.Hour) }))
+				_, err := b.committer().Commit(ctx, bankRequest(), h)
+				require.ErrorIs(b, err, worker.ErrUncommittedCall)
+				b.env.Services.Faults.Clear()
+
+				other := b.committer()
+				start(ctx, b, other)
+				synctest.Wait()
+				_, err = other.Commit(ctx, bankRequest(), h)
+				require.ErrorIs(b, err, worker.ErrRequestInProgress)
+
+				time.Sleep(time.Second)
+				_, err = other.Commit(ctx, bankRequest(), h)
+				require.NoError(b, err)
+				b.requireOneTopUp()
+			})
+		})
+	}
+}
+
+func TestCommitter_ReportsResultThatIsNotStored(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		var logs logBuffer
+		b.config.Logger = slog.New(slog.NewTextHandler(&logs, nil))
+		c := b.committer()
+		defer c.Close()
+
+		outage := func() { b.storeOutage(time.Hour) }
+		_, err := c.Commit(b.Context(), bankRequest(), followedBy(b.topUp(nil), racedBy(outage, order)))
+		require.ErrorIs(b, err, worker.ErrUncommittedCall)
+		require.Contains(b, logs.String(), "claims close")
+		require.NotContains(b, logs.String(), "not stored yet")
+
+		b.env.Services.Faults.Clear()
+		another := bankRequest()
+		another.Key = "another"
+		_, err = c.Commit(b.Context(), another, b.interruptedTopUp(outage))
+		require.ErrorIs(b, err, worker.ErrUncommittedCall)
+		require.Contains(b, logs.String(), "the result of an external call is not stored yet")
+		require.Contains(b, logs.String(), "claims resolve '~event.request:c.another' --as done")
 	})
 }
 

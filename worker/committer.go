@@ -110,6 +110,7 @@ func (c *Committer) Run(ctx context.Context) {
 	defer c.pipeline.outboxes.close()
 	defer c.Close()
 
+	c.pipeline.leases.grace.Start()
 	relay := outboxRelay{
 		outboxes:    c.pipeline.outboxes,
 		concurrency: c.pipeline.config.Concurrency,

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/orderworker/orderworker/internal/textfmt"
-	"github.com/orderworker/orderworker/worker/internal/steps"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
@@ -151,7 +150,7 @@ var ErrUncommittedCall = errors.New("worker: an external call for the request is
 
 // describeCalls tells an operator which calls a request has left uncommitted, and what to do. id is
 // that of its record. It has no quote, which is escaped in a key.
-func describeCalls(calls steps.History, id string, awaiting Awaiting) string {
+func describeCalls(calls knownCalls, id string, awaiting Awaiting) string {
 	var done, pending []string
 	for _, s := range calls.Steps {
 		switch name := textfmt.Clip(s.Name, maxLabel); {
@@ -173,6 +172,10 @@ func describeCalls(calls steps.History, id string, awaiting Awaiting) string {
 	switch {
 	case awaiting == AwaitingNothing:
 		text.WriteString("The handler rejected it in view of their results.")
+	case len(calls.unstored) > 0:
+		fmt.Fprintf(&text, "The results of %q are not stored yet. If this process ends before the store is back, "+
+			"they are in doubt: run `claims resolve '%s' --as done --outcome RESULT --reason REASON`.",
+			calls.unstored, id)
 	case calls.InDoubt():
 		fmt.Fprintf(&text, "An external call may have been made. Unless a retry commits, check the external system "+
 			"and run `claims resolve '%s' --as done|not-done --reason REASON`.", id)

@@ -120,7 +120,7 @@ func (r *request) conclude() (Response, *result, error) {
 		err = fmt.Errorf("%w; %w", err, ErrUncommittedCall)
 	}
 
-	res.detail = strings.TrimSpace(describeCalls(calls.History, t.commit.DocumentID, awaiting) + " " + res.detail)
+	res.detail = strings.TrimSpace(describeCalls(calls, t.commit.DocumentID, awaiting) + " " + res.detail)
 	return response, res, err
 }
 

@@ -275,9 +275,13 @@ func (t *transaction) finish(ctx context.Context, d *drain.Drain) {
 
 	err := l.end(first, t.ending(&t.result))
 	t.dropClaim()
-	if err != nil && classify(err).outage() {
-		l.saveEventually(ctx, d)
+	if err == nil || !classify(err).outage() {
+		return
 	}
+
+	t.need.calls.unstored = l.unstored()
+	t.need.calls.warnIfUnstored(ctx, t.pipeline.config.Logger, &t.commit)
+	l.saveEventually(ctx, d)
 }
 
 // withStore runs a step that calls the store, once g allows it.

@@ -15,6 +15,7 @@ type Worker struct {
 	consumer *consumer.Consumer
 	started  atomic.Bool
 	graceOwner
+	grace leaseGrace
 }
 
 // New returns a worker that receives from b, runs h and commits its effects to s. It reports
@@ -43,7 +44,7 @@ func New(c Config, b Broker, s Store, h Handler) (*Worker, error) {
 		return nil, err
 	}
 
-	w := &Worker{consumer: consumer.New(e.consumerConfig(b), e)}
+	w := &Worker{consumer: consumer.New(e.consumerConfig(b), e), grace: e.pipeline.leases.grace}
 	w.graceOwner = grace.NewOwner(e.pipeline.leases.grace.Period)
 	if err := e.observeState(w.consumer.State); err != nil {
 		return nil, err
@@ -66,6 +67,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		return errors.New("worker: Run may be called only once. Create another worker with New")
 	}
 
+	w.grace.Start()
 	return w.consumer.Run(ctx)
 }
 

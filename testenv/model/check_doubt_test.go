@@ -92,15 +92,20 @@ func (c *checker) metOutage(t trace) bool {
 
 // outageWasKnown reports whether the replica that finds a claim in doubt knows that no holder could
 // renew: near the end of an outage it has failed a request, or has run as a program for a minute.
+// One that has started since must assume so.
 func (c *checker) outageWasKnown(doubt history.Event) bool {
 	at := doubt.At.Sub(c.start)
 
 	from, to := at-claimLease-time.Minute, at-claimLease
-	if c.whole && c.storeDown(longOutage, from, from) && c.storeDown(longOutage, to, to) {
-		ran := slices.ContainsFunc(c.events, func(e history.Event) bool {
-			return e.Op == opStart && strings.HasPrefix(e.Note, doubt.Entity+" ") && e.At.Sub(c.start) < from
-		})
-		if ran {
+	throughout := c.whole && c.storeDown(longOutage, from, from) && c.storeDown(longOutage, to, to)
+	for _, e := range c.events {
+		if e.Op != opStart || !strings.HasPrefix(e.Note, doubt.Entity+" ") {
+			continue
+		}
+
+		started := e.At.Sub(c.start)
+		since := c.storeDown(longOutage, 0, started) && !c.storeDown(0, started+requestTimeout, at)
+		if throughout && started < from || since && !c.randomStoreFaults() {
 			return true
 		}
 	}

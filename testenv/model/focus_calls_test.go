@@ -111,7 +111,7 @@ func (d dice) focusOnChargeOutage(s *scenario) {
 
 	if d.percent(40) { // a deployment, while the request that holds the result has long been answered
 		s.restarts = true
-		for i := range s.replicas {
+		for i := range 1 + d.IntN(s.replicas) {
 			at := longOutage - drainTimeout/2 + d.duration(drainTimeout)
 			s.incidents = append(s.incidents, incident{at: at, kind: restart, target: i})
 		}

@@ -14,7 +14,8 @@ import (
 	"github.com/orderworker/orderworker/internal/backoff"
 )
 
-// RetryEvery is the longest pause between a stopping process's attempts to store a claim's result.
+// RetryEvery is the pause between attempts to store a claim's result. It is short, because another
+// replica may take the claim over as soon as the store is back.
 const RetryEvery = time.Second / 2
 
 // A Drain is the graceful stop of a worker or a server. A nil Drain never begins. It is safe for
@@ -63,10 +64,10 @@ func (d *Drain) Halfway() <-chan struct{} {
 	return d.halfway
 }
 
-// Retry calls try in the background until it reports that it is done, or the drain is over. It
-// waits for pause before each call, but for no more than [RetryEvery] once the drain has begun.
-// try gets the values of ctx. A nil Drain retries nothing, because nothing would end that work.
-func (d *Drain) Retry(ctx context.Context, pause time.Duration, try func(context.Context) (done bool)) {
+// Retry calls try in the background, after each [RetryEvery], until it reports that it is done or
+// the drain is over. try gets the values of ctx. A nil Drain retries nothing, because nothing would
+// end that work.
+func (d *Drain) Retry(ctx context.Context, try func(context.Context) (done bool)) {
 	if d == nil {
 		return
 	}
@@ -80,8 +81,7 @@ func (d *Drain) Retry(ctx context.Context, pause time.Duration, try func(context
 		defer context.AfterFunc(d.over, cancel)()
 
 		for backoff.Sleep(d.over, RetryEvery) {
-			backoff.SleepUnless(d.over, d.begun, pause-RetryEvery)
-			if d.over.Err() != nil || try(ctx) {
+			if try(ctx) {
 				return
 			}
 		}

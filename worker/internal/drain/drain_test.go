@@ -16,7 +16,7 @@ import (
 func retryUntil(t *testing.T, d *drain.Drain, success time.Duration) *atomic.Int64 {
 	var attempts atomic.Int64
 	began := time.Now()
-	d.Retry(t.Context(), time.Minute, func(context.Context) bool {
+	d.Retry(t.Context(), func(context.Context) bool {
 		attempts.Add(1)
 		return time.Since(began) >= success
 	})
@@ -24,19 +24,12 @@ func retryUntil(t *testing.T, d *drain.Drain, success time.Duration) *atomic.Int
 	return &attempts
 }
 
-func TestRetry_PausesUntilTheDrainBegins(t *testing.T) {
+func TestRetry_RepeatsUntilDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := drain.New()
-		defer d.End()
-		attempts := retryUntil(t, d, time.Hour)
+		attempts := retryUntil(t, drain.New(), 3*drain.RetryEvery)
 
-		time.Sleep(150 * time.Second)
-		require.EqualValues(t, 2, attempts.Load())
-
-		d.Begin(time.Minute)
-		time.Sleep(2 * drain.RetryEvery)
-		synctest.Wait()
-		require.EqualValues(t, 5, attempts.Load())
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 3, attempts.Load())
 	})
 }
 
@@ -46,7 +39,7 @@ func TestRetry_CancelsItsAttemptWhenTheDrainEnds(t *testing.T) {
 		caller, cancel := context.WithCancel(t.Context())
 
 		d := drain.New()
-		d.Retry(caller, time.Second, func(ctx context.Context) bool {
+		d.Retry(caller, func(ctx context.Context) bool {
 			running.Add(1)
 			<-ctx.Done()
 			running.Add(-1)

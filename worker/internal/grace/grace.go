@@ -10,18 +10,26 @@ import (
 
 // A Period begins again whenever an outage is seen. It is safe for concurrent use.
 type Period struct {
-	length time.Duration
-	until  *atomic.Pointer[time.Time]
+	afterOutage, afterStart time.Duration
+	until                   *atomic.Pointer[time.Time]
 }
 
 // New allows for an outage that lasts until the next probe, after which the holder needs a probe or
-// a renewal of its own.
+// a renewal of its own. After a start it allows for two renewals. That delays no recovery from a
+// crash at that moment, whose leases last at least as long.
 func New(probeInterval, lease time.Duration) *Period {
-	return &Period{length: probeInterval + max(probeInterval, lease), until: new(atomic.Pointer[time.Time])}
+	return &Period{
+		afterOutage: probeInterval + max(probeInterval, lease),
+		afterStart:  lease * 2 / 3,
+		until:       new(atomic.Pointer[time.Time]),
+	}
 }
 
 // Extend restarts the period.
-func (p *Period) Extend() { p.until.Store(new(time.Now().Add(p.length))) }
+func (p *Period) Extend() { p.until.Store(new(time.Now().Add(p.afterOutage))) }
+
+// Start begins the period of a new process, which cannot know whether an outage has just ended.
+func (p *Period) Start() { p.until.CompareAndSwap(nil, new(time.Now().Add(p.afterStart))) }
 
 // Active reports whether the period has begun and not yet ended.
 func (p *Period) Active() bool {
@@ -41,5 +49,7 @@ func (o Owner) gracePeriod() *Period { return o.period }
 
 // Share makes an outage that either one sees count for both. The worker must not be running yet.
 func Share(committer, worker interface{ gracePeriod() *Period }) {
-	worker.gracePeriod().until = committer.gracePeriod().until
+	shared := committer.gracePeriod()
+	shared.Start() // requests may arrive before the worker runs
+	worker.gracePeriod().until = shared.until
 }

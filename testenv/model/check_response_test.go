@@ -3,6 +3,9 @@ package model_test
 import (
 	"net/http"
 	"slices"
+	"strings"
+
+	"github.com/orderworker/orderworker/testenv/history"
 )
 
 // checkResponses checks what HTTP clients were told, beyond the outcome that settlement covers.
@@ -111,7 +114,17 @@ func (c *checker) checkFailedRequest(t trace) {
 		return other.number != t.number && other.at <= t.settledAt && other.settledAt >= t.at
 	})
 
-	if !retried && c.healthy(t) && !refusable && !inProgress && !c.excused(t) {
+	if !retried && c.healthy(t) && !refusable && !inProgress && !c.awaitsHolder(t) && !c.excused(t) {
 		c.report("request never succeeded", "%v", t.message)
 	}
+}
+
+// awaitsHolder reports whether a request meets a lapsed claim in a replica that has just started,
+// and so has to assume an outage.
+func (c *checker) awaitsHolder(t trace) bool {
+	isNew := slices.ContainsFunc(c.events, func(e history.Event) bool {
+		return e.Op == opStart && strings.HasPrefix(e.Note, t.servedBy+" ") && t.at-e.At.Sub(c.start) < claimLease*2/3
+	})
+
+	return isNew && c.faulty() && c.responses[t.number].code == "InProgress"
 }

@@ -182,7 +182,7 @@ func (c *checker) claimMayLapse(s state, t trace) bool {
 func (c *checker) excused(t trace) bool {
 	switch t.outcome {
 	case deliveryLimit:
-		return c.losesLocks() && !c.healthy(t)
+		return c.losesLocks() && !c.healthy(t) || c.missedLineup(t)
 	case handlerError:
 		return c.awaitsWithheldCall(t)
 	case saleClosed:

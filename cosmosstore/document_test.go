@@ -556,7 +556,7 @@ func TestInboxRecord_UnreadableIsNotAnsweredByOutbox(t *testing.T) {
 
 		record := first.DocumentID + "~part.inbox-record"
 		e.faults.Add(fault.On(history.ReadDocument).Key(record).Always().Before(fault.Reply(400, 0)))
-		e.faults.Add(fault.On(history.ExecuteBatch).Nth(2).Before(fault.Reply(400, 0)))
+		e.faults.Add(fault.On(history.ExecuteBatch).Nth(2).Times(2).Before(fault.Reply(400, 0)))
 		_, err := e.store.Commit(e.ctx(), request())
 		requireAs[*worker.UncertainError](e.t, err)
 

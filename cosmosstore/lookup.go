@@ -140,7 +140,7 @@ func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
 // record returns the inbox record in the first readable document of ids, or nil if none exists.
 func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error) {
 	var readErr error
-	for _, id := range ids {
+	for i, id := range ids {
 		found, err := l.get(ctx, id)
 		if stringOf(found.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
 			found, err = l.current(ctx, id)
@@ -152,16 +152,28 @@ func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error
 		case err != nil:
 			return nil, err
 		case readErr != nil && found.attempt() == "": // an ordinary document cannot stand in for it
-		case readErr != nil && stringOf(found.document[storable.MemberType]) == storable.TypeOutbox:
-			// Nor can an outbox, which lacks the outcome: a request would get an empty response.
 		case found.document != nil:
 			l.store.pendingProbe.Store(nil)
 			l.token = found.response.sessionToken
+			if stringOf(found.document[storable.MemberType]) == storable.TypeOutbox {
+				return l.recordOfOutbox(ctx, found, slices.Concat(ids[:i], ids[i+1:]))
+			}
 			return l.complete(ctx, found)
 		}
 	}
 
 	return nil, readErr
+}
+
+// recordOfOutbox returns the record of the commit that wrote an outbox. The outbox lacks the route
+// and the outcome, so it stands in only if the record is gone. An earlier read does not prove that,
+// because the commit may have landed since.
+func (l lookup) recordOfOutbox(ctx context.Context, outbox readResult, ids []string) (*worker.Record, error) {
+	r, err := l.record(ctx, ids)
+	if err != nil || r != nil && r.Attempt == outbox.attempt() {
+		return r, err
+	}
+	return l.complete(ctx, outbox)
 }
 
 func isUncertain(err error) bool {

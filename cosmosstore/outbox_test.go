@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/cosmosstore"
+	"github.com/orderworker/orderworker/testenv/fault"
+	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -48,6 +50,45 @@ func TestOutbox_DeduplicatesAfterRecordExpires(t *testing.T) {
 				require.NoError(t,
 					e.store.Sent(e.ctx(), worker.Unsent{Partition: c.PartitionKey(), DocumentID: c.DocumentID}))
 				require.True(t, e.commit(again).Created, "nothing deduplicates it once the outbox is sent")
+			})
+		})
+	}
+}
+
+func TestOutbox_DoesNotHideRecordCommittedDuringLookup(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		setup  setup
+		change func(*worker.Commit)
+	}{
+		{"embedded record", setup{}, func(*worker.Commit) {}},
+		{"separate record", withInboxRecords(0), func(c *worker.Commit) {
+			c.Documents = nil
+			c.Outcome = []byte(`"created"`)
+		}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			inBubble(t, tt.setup, func(e *env) {
+				placed := func() worker.Commit {
+					c := commit("k", `{}`)
+					c.Route = map[string]string{"subject": "Placed"}
+					c.Messages = []worker.Sending{{Name: "Placed", To: "events", MessageID: "id", Line: []byte(`{}`)}}
+					tt.change(&c)
+					return c
+				}
+				first, second := placed(), placed()
+				e.commit(commit("connects", `{}`))
+
+				// An inconclusive response starts a lookup, and the other copy commits halfway through it.
+				e.faults.Add(
+					fault.On(history.ExecuteBatch).Nth(1).Before(fault.Reply(200, 0)),
+					fault.On(history.ReadDocument).Key("k~part.outbox").Nth(1).
+						Before(fault.Call(func() { e.commit(first) })))
+
+				found := e.commit(second).Existing
+				require.Equal(t, first.Attempt, found.Attempt)
+				require.Equal(t, first.Route, found.Route)
+				require.Equal(t, first.Outcome, found.Outcome)
 			})
 		})
 	}

@@ -20,8 +20,8 @@
 //
 //   - The specification: model, lines.
 //   - What a seed generates: scenario, program, message, focus, group, layout, perkey. A feature
-//     that is added to any scenario has one file: conversation, lifetime, overlap, rush, sale,
-//     stall, steps, stopped, throughput, unclaimed, unprotected, unstorable, webhook, whole.
+//     that is added to any scenario has one file: conversation, lifetime, overlap, overtaken, rush,
+//     sale, stall, steps, stopped, throughput, unclaimed, unprotected, unstorable, webhook, whole.
 //   - What runs it: world, arrival, replica, handler, reconcile, provider, client, http, operator,
 //     erasure, incident, migration, quiet.
 //   - What checks it: observation, stored, expiring, report, and a check file for each invariant.

@@ -53,6 +53,7 @@ type features struct {
 	backlog                  bool // the queue begins with many messages that are scheduled for much later
 	embedded                 bool // inbox records are in the first document; with mixedOptIns, in some replicas
 	mixedRecords             bool // in every replica, and some actions are WithoutRecord
+	overtakenLookups         bool // copies of another type commit during a lookup
 	migration                migration
 	shortOverlap             bool // of the migration; it ends before the operator acts
 	operator                 bool // works through the dead letters at the end
@@ -191,6 +192,7 @@ func generate(seed uint64) *scenario {
 	d.applyWholePrograms(s)
 	d.applyWebhooks(s)
 	d.applyThroughput(s)
+	d.applyOvertakenLookups(s)
 
 	return s
 }

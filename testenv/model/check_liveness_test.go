@@ -141,8 +141,21 @@ func (c *checker) checkHealthyRoutes() {
 	}
 
 	for _, t := range c.traces {
-		if !down[t.route] && t.failure() == "" && c.healthy(t) && t.settledAt > t.at+idleBound {
+		late := t.settledAt > c.falseRecoveryEnd(t.at)+idleBound
+		if !down[t.route] && t.failure() == "" && c.healthy(t) && late {
 			c.report("held up by another route", "%v arrived at %v and settled at %v", t.message, t.at, t.settledAt)
 		}
 	}
+}
+
+// falseRecoveryEnd returns at, or when the dependency is next known to hang. Another route's
+// success with it ends the outage, until the backlog's calls have timed out again.
+func (c *checker) falseRecoveryEnd(at time.Duration) time.Duration {
+	for _, t := range c.traces {
+		if t.failure() == unavailable && t.outcome != "" && t.settledAt-idleBound <= at {
+			at = max(at, t.settledAt+hangTimeout)
+		}
+	}
+
+	return at
 }

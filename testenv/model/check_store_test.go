@@ -111,9 +111,13 @@ func (c *checker) checkLeftovers() {
 	}
 }
 
-// wasDeclined reports whether the message that last held a claim was ignored or rejected.
+// wasDeclined reports whether a claim was released because its message was ignored or rejected. One
+// that an operator has reversed since is left for another attempt.
 func (c *checker) wasDeclined(claim stored) bool {
 	t := c.traces[c.authorOf(claim, c.start.Add(day)).number-1]
+	if c.reversedBetween(t, t.settledBy, len(c.events)) {
+		return false
+	}
 
 	return t.outcome == completed || t.outcome.rejectedByRule()
 }

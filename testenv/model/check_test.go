@@ -194,7 +194,8 @@ func (c *checker) replayCommit(e history.Event) {
 	next := &c.states[partition][position]
 	c.replayRecords(e, next)
 
-	if _, exists := after[view]; !exists && (foreign(e) && e.Key == view || c.layout == idKey) {
+	removesView := foreign(e) && e.Key == view && !c.retired(e, partition)
+	if _, exists := after[view]; !exists && (removesView || c.layout == idKey) {
 		next.version = 0 // no tombstone remembers it
 	}
 

@@ -188,8 +188,13 @@ func (w *world) timeline() []step {
 }
 
 // settle waits until clients and workers are idle, or the workers have long missed every deadline.
+// In a session, each dead letter's retries delay all later messages.
 func (w *world) settle() {
 	deadline := max(w.elapsed(), w.lastIncident()) + giveUp
+	if w.sessions {
+		deadline += time.Duration(len(w.messages)) * retrySpread
+	}
+
 	wait := func() {
 		for !w.idle() && w.elapsed() < deadline {
 			time.Sleep(5 * time.Second)

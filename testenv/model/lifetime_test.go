@@ -91,7 +91,19 @@ func (c *checker) mayBeGivenUp(t trace) bool {
 
 	// A store outage may hold a message that has failed until it is too late for a retry.
 	heldBack := t.failure().temporary() && c.storeDown(0, t.expiresAt()-recoveryBound, t.settledAt)
-	failing := !c.healthy(t) || c.behindClaim(t) || heldBack
+	failing := !c.healthy(t) || c.behindClaim(t) || c.lostClaim(t) || heldBack
 
 	return left <= time.Second && failing || left <= expiryMargin+time.Second && stopping
+}
+
+// lostClaim reports whether a copy took a message's claim over after a fault, and ended it without a
+// commit. The message's own commit then fails like any other attempt.
+func (c *checker) lostClaim(t trace) bool {
+	versions := slices.DeleteFunc(c.versionsOf(t, 0), func(v version) bool { return v.event.Seq > t.settledBy })
+	if !c.faulty() || !slices.ContainsFunc(versions, func(v version) bool { return v.author == t.message }) {
+		return false
+	}
+
+	last := versions[len(versions)-1]
+	return last.author != t.message && !last.committed()
 }

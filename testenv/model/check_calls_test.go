@@ -43,7 +43,8 @@ func (c *checker) mayRepeat(call history.Event, t trace) bool {
 		return resent || c.mayLoseRace(t) || !c.healthy(t) || t.Failure.leavesDoubt()
 	})
 	needsOperator := slices.ContainsFunc(copies, func(t trace) bool {
-		return t.via != viaHTTP && (t.outcome == claimExpired || c.lostResult(t)) && t.settledAt <= call.At.Sub(c.start)
+		blocks := t.outcome == claimExpired || c.lostResult(t) && c.wroteRecord(t)
+		return t.via != viaHTTP && blocks && t.settledAt <= call.At.Sub(c.start)
 	})
 
 	return c.faulty() || retried && !needsOperator || t.via == viaReprocess || t.via == viaResubmit
@@ -69,6 +70,11 @@ func (c *checker) versionsOf(t trace, after int) []version {
 	return slices.DeleteFunc(slices.Clone(c.versions), func(v version) bool {
 		return v.author.identity() != t.identity() || v.event.Seq <= after
 	})
+}
+
+// wroteRecord reports whether a message has written its key's inbox record, if only as a claim.
+func (c *checker) wroteRecord(t trace) bool {
+	return slices.ContainsFunc(c.versionsOf(t, 0), func(v version) bool { return v.author == t.message })
 }
 
 // forgottenBetween reports whether a key expires, or its calls are reversed, between two events.

@@ -100,7 +100,7 @@ func (c *checker) mayBeGivenUp(t trace) bool {
 // commit. The message's own commit then fails like any other attempt.
 func (c *checker) lostClaim(t trace) bool {
 	versions := slices.DeleteFunc(c.versionsOf(t, 0), func(v version) bool { return v.event.Seq > t.settledBy })
-	if !c.faulty() || !slices.ContainsFunc(versions, func(v version) bool { return v.author == t.message }) {
+	if !c.faulty() || !c.wroteRecord(t) || len(versions) == 0 {
 		return false
 	}
 

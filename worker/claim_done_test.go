@@ -83,3 +83,20 @@ func TestReconciler_IgnoringCompletesClaimWithItsCode(t *testing.T) {
 		})
 	}
 }
+
+func TestReconciler_DoneBehindAPlainFunctionLeavesNoStepInDoubt(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.TakeOver, func(b *bank) {
+		route := struct {
+			worker.HandlerFunc
+			alwaysDone
+		}{b.topUp(errNoResponse), alwaysDone(worker.Apply(setBalance("a", 10)))}
+		router := worker.Route(func(worker.Message) string { return "Pay" },
+			map[string]worker.Handler{"Pay": route}, worker.RejectUnknown)
+
+		b.process("1", router.Handle)
+		require.True(b, b.process("1", router.Handle).Committed())
+		b.requireSteps(worker.Step{Name: "charge", Result: []byte("null"), Supplied: true})
+	})
+}

@@ -93,6 +93,18 @@ func (l *lease) exclusively(
 	return o, err
 }
 
+// complete calls commit with c in place of the claim.
+func (l *lease) complete(
+	ctx context.Context,
+	c Commit,
+	commit func(context.Context, Commit) (Outcome, error),
+) (Outcome, error) {
+	return l.exclusively(ctx, c, func(ctx context.Context, c Commit) (Outcome, error) {
+		c.Steps = exportSteps(l.ledger.ToCommit())
+		return commit(ctx, c)
+	})
+}
+
 // save writes the claim and its steps, which also renews it. It does not wait for the pacer.
 func (l *lease) save(ctx context.Context) (Outcome, error) { return l.savePaced(pace.Urgent(ctx)) }
 

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -50,10 +49,7 @@ func (n *claimNeed) leaseConfig(c leaseConfig) leaseConfig {
 }
 
 // inheritCalls notes the calls of an expired claim.
-func (n *claimNeed) inheritCalls(expired *Record) {
-	n.calls.History = expired.history()
-	n.calls.answered = expired.Claim.Awaiting == AwaitingNothing
-}
+func (n *claimNeed) inheritCalls(expired *Record) { n.calls = knownCalls{History: expired.history()} }
 
 // waitingSince returns [ClaimRecord.WaitingSince] for the claim that takes over an expired one.
 func (n *claimNeed) waitingSince(expired *Record) time.Time {
@@ -67,22 +63,11 @@ func (n *claimNeed) waitingSince(expired *Record) time.Time {
 	}
 }
 
-// noteCalls notes the calls after a claimed run. res is nil if the run has prepared a commit.
-func (n *claimNeed) noteCalls(u *run, res *result) {
+// noteCalls notes the calls after a claimed run.
+func (n *claimNeed) noteCalls(u *run) {
 	state := u.lease.ledger.State()
 	n.calls.History = steps.History{Steps: state.Steps, Unaccounted: state.InDoubt}
-
-	// A repeat of an answered request adds nothing to answer, unless it gets further.
-	repeats := n.calls.answered && !u.steps.called.Load()
-	_, rejected := errors.AsType[*RejectError](u.err)
-	switch {
-	case res == nil, u.err == nil, state.InDoubt, len(state.Steps) == 0:
-		n.calls.answered = false
-	case rejected && res.cause == CauseRejected && res.reason != reason.InvalidEffects:
-		n.calls.answered = repeats || u.steps.accountsFor(state.Steps, u.txState.Open)
-	default:
-		n.calls.answered = repeats && !res.declines()
-	}
+	n.calls.acknowledged = u.acknowledgesCalls()
 }
 
 // whileRunning returns who has to continue the claim if its run never ends.
@@ -98,7 +83,7 @@ func (n *claimNeed) awaiting(res *result) Awaiting {
 	switch {
 	case !n.unqueued:
 		return AwaitingQueue
-	case n.calls.answered:
+	case n.calls.acknowledged && res.is(CauseRejected) && res.reason != reason.InvalidEffects:
 		return AwaitingNothing
 	case res == nil:
 		return AwaitingCaller
@@ -112,8 +97,8 @@ func (n *claimNeed) awaiting(res *result) Awaiting {
 type knownCalls struct {
 	steps.History
 
-	// answered is true if the handler has rejected the request in view of every call.
-	answered bool
+	// acknowledged is [run.acknowledgesCalls] for the latest run.
+	acknowledged bool
 	// unstored names the completed steps whose results the store has not accepted.
 	unstored []string
 }

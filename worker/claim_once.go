@@ -78,14 +78,14 @@ func (r Record) PendingStep() string {
 // it is marked [InDoubt], is a timeout or a transport error after connecting, or ctx has ended; see
 // also [NoEffect]. The step is then in doubt, and goes to the [Reconciler] or the [ClaimPolicy].
 //
-// Once returns fn's error unchanged. Return or wrap it, and the retry makes the call again. To go
-// on instead, first ask [OnceResult] about the step: it fails if the step is in doubt. A handler
-// that commits leaves such a step in doubt for good, and the worker logs the event call_in_doubt.
+// Once returns fn's error unchanged. Return it, wrapped or joined with others, and the retry makes
+// the call again. If the handler goes on and commits, a step in doubt is listed for an operator, and
+// the worker logs the event call_in_doubt.
 //
-// If the handler falls back to another step, later runs take the same path: Once fails without
-// calling fn until the run has reached the fallback. If such a run fails with an error of its own,
-// it may need both calls. [TakeOver] then calls fn again, and [Intervene] leaves that to an
-// operator.
+// To fall back to a second provider, try both in one fn. A separate step that begins after a failed
+// one also counts as its fallback, unless the handler returns the failed step's error: later runs
+// get an error in place of that call. If the handler then keeps failing with an error of its own,
+// [TakeOver] makes the call, and under [Intervene] it fails as StepSkipped.
 //
 // The name identifies the call: a second Once with the same name gets the first one's result, so
 // calls in a loop need a name each. fn may itself call Once, with the context that it is given.
@@ -115,7 +115,6 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 
 	result, err := u.step(ctx, name, func(ctx context.Context) (any, error) { return fn(ctx) })
 	if err != nil {
-		u.steps.justCalled.Store(nil)
 		u.lease.ledger.Fail(name, err)
 		return value, err
 	}
@@ -136,6 +135,11 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 // Call it where a handler returns without reaching a step, to compensate for the call of an earlier
 // run. If it is unknown whether that call took effect, the error leaves the claim in doubt.
 //
+// A rejection commits nothing, so a request that is rejected after a completed step is listed for
+// an operator. Commit a decline or a refund instead. The only exception is a run that has read every
+// step with OnceResult, and has no effects or writes beside its rejection: it declares that no call
+// needs attention.
+//
 // After Once has failed, OnceResult returns an error exactly if that step is in doubt. Return the
 // error of Once then, so that the [Reconciler] or the [ClaimPolicy] applies.
 func OnceResult[T any](ctx context.Context, m Message, name string) (value T, done bool, err error) {
@@ -153,7 +157,6 @@ func OnceResult[T any](ctx context.Context, m Message, name string) (value T, do
 		return value, false, stepInDoubt(name)
 	}
 
-	u.steps.consulted.Store(name, true)
 	value, err = decodeResult[T](ledger, name, step.Result)
 	return value, err == nil, err
 }
@@ -203,8 +206,6 @@ func quoteScalar(value []byte) (quoted []byte, ok bool) {
 
 // step returns the recorded result of a step, calling fn if there is none.
 func (u *run) step(ctx context.Context, name string, fn func(context.Context) (any, error)) ([]byte, error) {
-	u.steps.justCalled.Store(nil)
-
 	l := u.lease
 	result, err := l.ledger.Begin(name, oncestep.Name(ctx))
 	switch {
@@ -212,10 +213,8 @@ func (u *run) step(ctx context.Context, name string, fn func(context.Context) (a
 		return nil, ErrClaimLost
 	case errors.Is(err, steps.ErrStarted):
 		return nil, InDoubt(fmt.Errorf("worker: step %q has already begun and has no result", name))
-	case errors.Is(err, steps.ErrReplaced):
+	case errors.Is(err, steps.ErrReplaced), errors.Is(err, steps.ErrFull):
 		return nil, fmt.Errorf("worker: step %q was not called: %w", name, err)
-	case errors.Is(err, steps.ErrFull):
-		return nil, fmt.Errorf("worker: a message can have at most %d Once steps", steps.Max)
 	case result != nil:
 		return result, nil
 	}
@@ -255,8 +254,6 @@ func (u *run) step(ctx context.Context, name string, fn func(context.Context) (a
 	}
 
 	l.ledger.Finish(name, result)
-	u.steps.called.Store(true)
-	u.steps.justCalled.Store(&name)
 	_, _ = l.save(ctx) // on failure, the next renewal or the release records it
 	return result, nil
 }

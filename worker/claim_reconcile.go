@@ -43,29 +43,29 @@ func consult(
 		found, err := reconciler.Reconcile(ctx, m)
 		switch {
 		case err != nil:
-			return Effects{}, nil, err
+			return Effects{}, recorded, err
 		case found.found == foundNotDone:
 			continue
 		case found.found == foundUnknown:
-			return Effects{}, nil, errUnknown
+			return Effects{}, recorded, errUnknown
 		case found.effects.ignored != "":
 			return Ignore(found.effects.ignored), append(history.Steps, answered(pending[i:])...), nil
 		case found.found == foundDone:
 			return found.effects, append(history.Steps, answered(pending[i:])...), nil
 		case s.Name == "" || found.step != s.Name:
-			return Effects{}, nil, &unresolvedError{fmt.Sprintf(
+			return Effects{}, recorded, &unresolvedError{fmt.Sprintf(
 				"The reconciler returned StepDone for %q, but Claim.PendingStep is %q.", found.step, s.Name)}
 		}
 
 		s.Result, err = encodeResult(s.Name, found.result)
 		if err != nil {
-			return Effects{}, nil, err
+			return Effects{}, recorded, err
 		}
 		s.Supplied = true
 		history.Steps = append(history.Steps, s)
 	}
 
-	return Effects{}, nil, &resumeError{history}
+	return Effects{}, recorded, &resumeError{history}
 }
 
 // answered returns pending steps as [Done] leaves them: no longer in doubt, although it gives no

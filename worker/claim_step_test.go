@@ -192,26 +192,6 @@ func TestOnce_TakeOverRetriesAStepWhoseErrorIsHidden(t *testing.T) {
 	}
 }
 
-func TestOnce_InterveneLeavesAStepWhoseErrorIsHiddenToAnOperator(t *testing.T) {
-	t.Parallel()
-
-	withClaims(t, worker.Intervene, func(b *bank) {
-		made := map[rune]int{}
-		h := callingEach("Ab", made, counting)
-		b.work(h, "1")
-
-		dead := b.env.DeadLetters()
-		require.Len(b, dead, 1)
-		require.Regexp(b, `step "A" was not called.*Reprocessing.*first`, dead[0].Description)
-		require.Equal(b, map[rune]int{'b': 1}, made)
-
-		m := bankMessage("1", `{}`)
-		m.DeadLetterReason = new(dead[0].Reason)
-		b.replica(h).Process(b.Context(), m)
-		require.Equal(b, map[rune]int{'A': 1, 'b': 1}, made)
-	})
-}
-
 func TestOnce_TakeOverKeepsTheFallbackWhileALaterStepFails(t *testing.T) {
 	t.Parallel()
 

@@ -28,30 +28,41 @@ func TestCommit_MarksCallsWithoutCommit(t *testing.T) {
 		_, _ = m.Read(ctx, "stock")
 		return worker.Effects{}, errRefusedCard
 	}
-	consulting := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
-		_, _, _ = worker.OnceResult[int](ctx, m, "charge")
-		return reading(ctx, m)
+	asking := func(step string, then worker.HandlerFunc) worker.HandlerFunc {
+		return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			_, _, _ = worker.OnceResult[int](ctx, m, step)
+			return then(ctx, m)
+		}
 	}
-
-	consult := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
-		_, _, err := worker.OnceResult[int](ctx, m, "charge")
-		return worker.Effects{}, err
+	misreading := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, _, _ = worker.OnceResult[bool](ctx, m, "charge")
+		return worker.Effects{}, errRefusedCard
 	}
-	declined := followedBy(step(nil), rejecting)
+	dropping := func(e worker.Effects) worker.HandlerFunc { return asking("charge", returning(e, errRefusedCard)) }
+	afterOther := func(then worker.HandlerFunc) worker.HandlerFunc { return followedBy(step(nil), then) }
 
 	for name, c := range map[string]struct {
 		then worker.HandlerFunc
 		want worker.Awaiting
 	}{
-		"rejects the result":   {rejecting, worker.AwaitingNothing},
-		"asks for the result":  {consulting, worker.AwaitingNothing},
-		"compensates":          {followedBy(consult, declined), worker.AwaitingNothing},
-		"later step declined":  {declined, worker.AwaitingOperator},
-		"two declined cards":   {followedBy(step(nil), followedBy(consult, rejecting)), worker.AwaitingNothing},
-		"asks for one of two":  {followedBy(step(nil), consulting), worker.AwaitingOperator},
+		"asks for the result":  {asking("charge", rejecting), worker.AwaitingNothing},
+		"asks, and then reads": {asking("charge", reading), worker.AwaitingNothing},
+		"asks for both":        {afterOther(asking("charge", asking("other", rejecting))), worker.AwaitingNothing},
+		"asks, and ignores":    {dropping(worker.Ignore("Declined")), worker.AwaitingNothing},
+
+		"rejects the result":   {rejecting, worker.AwaitingOperator},
 		"rejects after a read": {reading, worker.AwaitingOperator},
-		"later step rejects":   {step(errRefusedCard), worker.AwaitingOperator},
-		"invalid effects":      {returning(worker.Effects{}, nil), worker.AwaitingOperator},
+		"asks for the first":   {asking("charge", afterOther(rejecting)), worker.AwaitingOperator},
+		"asks for the second":  {afterOther(asking("other", rejecting)), worker.AwaitingOperator},
+		"cannot decode":        {misreading, worker.AwaitingOperator},
+		"drops a message": {
+			dropping(worker.Effects{}.Send(worker.JSONMessage("payments", "Refund", 1))), worker.AwaitingOperator,
+		},
+		"drops a change":     {dropping(worker.Apply(setBalance("refund", 1))), worker.AwaitingOperator},
+		"drops an outcome":   {dropping(worker.Effects{Outcome: []byte(`1`)}), worker.AwaitingOperator},
+		"asks, and fails":    {asking("charge", returning(worker.Effects{}, errors.New("down"))), worker.AwaitingCaller},
+		"later step rejects": {step(errRefusedCard), worker.AwaitingOperator},
+		"invalid effects":    {returning(worker.Effects{}, nil), worker.AwaitingOperator},
 		"invalid response": {
 			returning(worker.Effects{}, worker.Reject(reason.InvalidEffects, errors.New("status"))),
 			worker.AwaitingOperator,
@@ -150,20 +161,27 @@ func TestCommit_RejectionOfAnEarlierAttemptsCallAwaitsAnOperator(t *testing.T) {
 	})
 }
 
-func TestCommit_DeclinedCardNeedsNoOperatorAfterARerun(t *testing.T) {
+func TestCommit_LatestRunDecidesWhetherACallIsAcknowledged(t *testing.T) {
 	t.Parallel()
 
 	withClaims(t, worker.Intervene, func(b *bank) {
-		b.write(setBalance("price", 10), setBalance("stock", 1))
-		charge := afterReading(b.payingPrice(func() { b.write(setBalance("stock", 2)) }), "stock")
-		declined, down := returning(worker.Effects{}, errRefusedCard), returning(worker.Effects{}, errors.New("down"))
+		for _, want := range []worker.Awaiting{worker.AwaitingNothing, worker.AwaitingOperator, worker.AwaitingNothing} {
+			h := worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+				_, _ = worker.Once(ctx, m, "checkout", func(ctx context.Context) (int, error) {
+					_, err := b.topUp(nil)(ctx, m)
+					return 1, err
+				})
+				if want == worker.AwaitingNothing { // which also stands for the step within it
+					_, _, _ = worker.OnceResult[int](ctx, m, "checkout")
+				}
+				return worker.Effects{}, errRefusedCard
+			})
 
-		for _, then := range []worker.HandlerFunc{declined, down, declined} {
-			_, err := b.committer().Commit(b.Context(), bankRequest(), followedBy(charge, then))
-			require.Error(b, err)
-			require.NotErrorIs(b, err, worker.ErrUncommittedCall)
-			require.Equal(b, worker.AwaitingNothing, b.requestClaim(bankRequest()).Claim.Awaiting)
+			_, err := b.committer().Commit(b.Context(), bankRequest(), h)
+			require.ErrorIs(b, err, errRefusedCard)
+			require.Equal(b, want, b.requestClaim(bankRequest()).Claim.Awaiting)
 		}
+		b.requireCharges(1)
 	})
 }
 

@@ -30,6 +30,12 @@ type Effects struct {
 	resolved      bool // see [Done]
 }
 
+// empty reports whether e has nothing to store or send.
+func (e Effects) empty() bool {
+	return len(e.Documents) == 0 && len(e.Changes) == 0 && len(e.Messages) == 0 && e.Version == nil &&
+		len(e.Outcome) == 0
+}
+
 // MaxOutcome bounds [Effects.Outcome] in bytes.
 const MaxOutcome = 16 << 10
 

@@ -27,14 +27,12 @@ var (
 // checkEffects validates effects against the rules common to all stores. The error completes the
 // sentence "The handler returned".
 func checkEffects(e Effects) error {
-	empty := len(e.Documents) == 0 && len(e.Changes) == 0 && len(e.Messages) == 0
-
 	switch {
-	case e.ignored != "" && (!empty || e.Version != nil || len(e.Outcome) > 0):
+	case e.ignored != "" && !e.empty():
 		return errors.New("an Ignore together with other effects. Return one or the other")
 	case e.ignored != "":
 		return nil
-	case empty && !e.resolved:
+	case len(e.Documents) == 0 && len(e.Changes) == 0 && len(e.Messages) == 0 && !e.resolved:
 		return errNoEffect
 	case e.withoutRecord && len(e.Messages) > 0:
 		return errors.New("messages WithoutRecord. A redelivery would send them again: remove WithoutRecord")

@@ -28,7 +28,8 @@ type run struct {
 	insideUnclaimed atomic.Int32
 	// reconciled holds the steps as far as they are known, while a reconciler is asked.
 	reconciled atomic.Pointer[steps.Ledger]
-	steps      stepUse
+	// freedStep is true if the finished run has failed for want of a call that the next may make.
+	freedStep bool
 	// stopped is true once drain, which may be nil, has kept a step from beginning.
 	drain   *drain.Drain
 	stopped atomic.Bool

@@ -51,12 +51,15 @@ func (u *run) lostUnasked(res *result) bool {
 // A rollback for an outage is no race: like a lost connection, it is left to the policy.
 func (u *run) forbidsRerun(res *result) bool {
 	return u.pipeline.config.Claim.OnExpired == Intervene ||
-		u.err == nil && u.lostImplicitly(res.err) && !errors.Is(res.err, errTxAbandoned)
+		u.calledWithoutOnce() && u.lostImplicitly(res.err) && !errors.Is(res.err, errTxAbandoned)
 }
 
-// warnOfStepsInDoubt reports a run that has returned effects although a step has no result. Its
-// commit ends the claim, so no list will show the call. The warning precedes the commit, because the
-// process may not outlive it.
+// calledWithoutOnce reports whether a claimed run without steps has returned effects. Its call is
+// then not in doubt but certain, so not even [TakeOver] may repeat it.
+func (u *run) calledWithoutOnce() bool { return u.err == nil && !u.lease.ledger.UsesSteps() }
+
+// warnOfStepsInDoubt reports a run that is about to be committed although a step has no result. The
+// warning precedes the commit, because the process may not outlive it.
 func (u *run) warnOfStepsInDoubt(ctx context.Context, c *Commit) {
 	names := u.lease.ledger.Unresolved()
 	if len(names) == 0 {
@@ -68,9 +71,10 @@ func (u *run) warnOfStepsInDoubt(ctx context.Context, c *Commit) {
 		slog.String("message_id", c.MessageID),
 		slog.String("document_id", c.DocumentID),
 		slog.String("detail", fmt.Sprintf("The steps %q are in doubt, and the handler went on to commit. "+
-			"Check with the other system whether the calls were made.", names)),
-		slog.String("fix", "Return the error of Once if OnceResult fails for its step. If the call's outcome does not "+
-			"matter, wrap its error in worker.NoEffect inside the step; see docs/guides/external-calls.md."))
+			"Check the external system and run `claims resolve '%s' --as done|not-done --reason REASON`.",
+			names, c.DocumentID)),
+		slog.String("fix", "Return the error of Once. If the call's outcome does not matter, wrap its error in "+
+			"worker.NoEffect inside the step; see docs/guides/external-calls.md."))
 }
 
 // warnOfUnappliedSteps reports a commit that has stored a run's steps without its effects. The

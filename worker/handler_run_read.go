@@ -15,7 +15,6 @@ import (
 // costs a write, which appears in the change feed.
 func ReadUnprotected(ctx context.Context, m Message, id string) (State, error) {
 	if u := runOf(ctx, m); u != nil {
-		u.steps.justCalled.Store(nil)
 		return u.fetch(ctx, id)
 	}
 	return m.Read(ctx, id)
@@ -25,7 +24,6 @@ func ReadUnprotected(ctx context.Context, m Message, id string) (State, error) {
 func (u *run) Read(ctx context.Context, id string) (State, error) {
 	u.pipeline.turns.NoteReader()
 	u.keepTurn()
-	u.steps.justCalled.Store(nil)
 
 	var err error
 	state, ok := u.inherit(id)

@@ -111,7 +111,6 @@ func (u *run) query(ctx context.Context, predicate string, args []any) ([]Read, 
 
 	u.pipeline.turns.NoteReader()
 	u.keepTurn()
-	u.steps.justCalled.Store(nil)
 
 	var result QueryResult
 	err := u.readStore(ctx, func(ctx context.Context) (_ cost, err error) {

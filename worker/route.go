@@ -181,10 +181,10 @@ func callRoute(ctx context.Context, h Handler, m Message) (Effects, error) {
 
 	if reconciler := inspect(h, m).reconciler; reconciler != nil {
 		// The steps stay pending in the claim, or after a failed commit the handler would resume with null.
-		effects, _, err := consult(ctx, reconciler, m, u.lease.ledger.State().Steps)
+		effects, found, err := consult(ctx, reconciler, m, u.lease.ledger.State().Steps)
 		resume, resumes := errors.AsType[*resumeError](err)
 		if !resumes {
-			u.lease.ledger.Conclude()
+			u.lease.ledger.Conclude(found)
 			return effects, err
 		}
 

@@ -166,8 +166,8 @@ func (t *transaction) lookAndTry(ctx context.Context, g consumer.Gate) *result {
 
 	for n := 1; res == nil; n++ {
 		res = t.try(ctx, g)
-		withheld := res.cause == CauseHandlerError && t.run != nil && t.run.steps.withheld
-		if n < maxRunsPerPass && (withheld || t.run.lostUnasked(res)) {
+		freed := res.handlerRetries() && t.run != nil && t.run.freedStep
+		if n < maxRunsPerPass && (freed || t.run.lostUnasked(res)) {
 			res = nil
 		}
 	}

@@ -207,8 +207,8 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 		l.ledger.Suspect()
 	}
 
-	if res.is(CauseHandlerError) || res.is(CauseRetryLater) || res.is(CauseHandlerOutage) {
-		t.freeSteps(ctx, res)
+	if t.run.err != nil && (res.is(CauseHandlerError) || res.is(CauseRetryLater)) {
+		res = t.judgeWithheld(ctx, res)
 	}
 
 	res = checkSkipped(l.ledger, res)
@@ -216,7 +216,10 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 		t.withdrawCommit()
 	}
 
-	t.need.noteCalls(t.run, res)
+	t.need.noteCalls(t.run)
+	if calls := t.need.calls; res.is(CauseRejected) && len(calls.Steps) > 0 && !calls.acknowledged {
+		t.run.warnOfRejectedCalls(ctx, &t.commit)
+	}
 	if res == nil {
 		t.run.warnOfStepsInDoubt(ctx, &t.commit)
 		t.run.keepTurn()
@@ -233,48 +236,17 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 		return res
 	}
 
-	// A run that returned effects has made its call. Retrying would repeat it under either policy.
-	needsOperator := p.config.Claim.OnExpired == Intervene || res.cause == CauseHandlerError && t.run.err == nil
+	needsOperator := p.config.Claim.OnExpired == Intervene || res.cause == CauseHandlerError && t.run.calledWithoutOnce()
 	if res.handlerRetries() && l.ledger.State().InDoubt && needsOperator && t.reconciler() == nil {
 		return res.inDoubt(res.detail)
 	}
 	return res
 }
 
-// freeSteps decides, after the handler has failed, whether the next run may call a failed step that
-// others have followed. Returning the step's error asks for that. An error of the handler's own, in
-// a run that was refused the step, is a doubt: it may count that step, or follow a fallback.
-func (t *transaction) freeSteps(ctx context.Context, res *result) {
-	p, ledger := t.pipeline, t.lease.ledger
-	freed, withheld := ledger.Retry(t.run.err)
-	if withheld == nil {
-		return
-	}
-
-	mayCall := p.config.Claim.OnExpired == TakeOver || t.retriedByOperator()
-	if !freed && mayCall && t.run.err != nil {
-		freed = ledger.FreeWithheld()
-		if freed {
-			p.config.Logger.LogAttrs(ctx, slog.LevelWarn, "retrying a failed step; a fallback may have replaced it",
-				slog.String("message_id", t.message.MessageID),
-				slog.String("detail", withheld.Error()),
-				slog.String("fix", "If the handler needs that call, make it return the step's error. If the later "+
-					"step is a fallback, use worker.Intervene; see docs/guides/external-calls.md."))
-		}
-	}
-
-	t.run.steps.withheld = freed && !ledger.State().InDoubt
-	if !freed {
-		res.detail += fmt.Sprintf(" (%v. If the handler needs that call, make it return this error. Reprocessing "+
-			"also makes the call if the handler fails again, so if the other step was a fallback, fix the failure "+
-			"first.)", withheld)
-	}
-}
-
 // checkSkipped overrides a final answer, or a prepared commit if res is nil, that takes no notice
 // of an earlier attempt's step. Nothing else would show that the call was made.
 func checkSkipped(ledger *steps.Ledger, res *result) *result {
-	if res != nil && res.cause != CauseIgnored && res.cause != CauseRejected && !errors.Is(res.err, steps.ErrReplaced) {
+	if res != nil && res.cause != CauseIgnored && res.cause != CauseRejected {
 		return res
 	}
 
@@ -289,11 +261,7 @@ func checkSkipped(ledger *steps.Ledger, res *result) *result {
 
 	var rejection error
 	answer := "returned effects"
-	switch {
-	case res == nil:
-	case res.handlerRetries():
-		answer = "gave up on the step that it had replaced,"
-	default:
+	if res != nil {
 		rejection = res.err
 		answer = fmt.Sprintf("%s the message (%s)", res.cause, res.reason)
 	}
@@ -353,7 +321,7 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 
 	// Releasing the claim on a message that had external effects would let a duplicate repeat them.
 	calls := l.ledger.State()
-	if res.cause == CauseIgnored && !calls.Empty() && (t.stage.prepared() || calls.Completed) {
+	if res.cause == CauseIgnored && !calls.Empty() && (t.stage.prepared() || calls.Named) {
 		res = t.recordIgnored(ctx, g, res)
 	}
 
@@ -367,9 +335,12 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 	case res.cause == CauseIgnored && inDoubt:
 		return res.inDoubt(fmt.Sprintf("The handler ignored the message (%s) after an attempt in doubt.", res.reason))
 	case res.cause == CauseStateMoved && inDoubt && t.reconciler() == nil && t.run.forbidsRerun(res):
-		res = res.inDoubt(fmt.Sprintf(
-			"Nothing was stored: %v. Make external calls through worker.Once, so that the handler can run again.",
-			res.err))
+		why := "Make external calls through worker.Once, so that the handler can run again."
+		if names := l.ledger.Unresolved(); len(names) > 0 {
+			why = fmt.Sprintf("Another run would repeat the steps %q, which have no result.", names)
+		}
+
+		res = res.inDoubt(fmt.Sprintf("Nothing was stored: %v. %s", res.err, why))
 		if t.raced { // an earlier write of this commit may still land
 			return t.unlessOverridden(ctx, g, res, t.renewClaim)
 		}
@@ -383,6 +354,10 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 
 // recordIgnored completes the claim of an ignored message with the inbox record alone.
 func (t *transaction) recordIgnored(ctx context.Context, g consumer.Gate, ignored *result) *result {
+	if t.lease != nil && !t.stage.prepared() {
+		t.run.warnOfStepsInDoubt(ctx, &t.commit)
+	}
+
 	t.commit.Reads = nil // confirm has checked them
 	t.prepare(Effects{ignored: ignored.reason}, nil)
 	return t.withStore(ctx, g, t.write)

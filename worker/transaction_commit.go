@@ -69,7 +69,7 @@ func (t *transaction) write(ctx context.Context) *result {
 	p.lateWrites.begin(key)
 	outcome, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) {
 		if l != nil {
-			return l.exclusively(ctx, c, commit)
+			return l.complete(ctx, c, commit)
 		}
 		return commit(ctx, c)
 	})

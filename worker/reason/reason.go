@@ -39,7 +39,7 @@ const (
 	ConflictUnread      = "ConflictUnread"      // the store rejected the create but has no document to compare
 	DocumentsMissing    = "DocumentsMissing"    // some of the stored documents are missing
 	ClaimExpired        = "ClaimExpired"        // an earlier attempt may have had an external effect
-	StepSkipped         = "StepSkipped"         // a rerun took no notice of a completed Once step
+	StepSkipped         = "StepSkipped"         // a rerun left out a Once step, or was refused one
 	PartitionFull       = "PartitionFull"       // the logical partition is full
 	NeverStorable       = "NeverStorable"       // the store rejects this particular message
 )

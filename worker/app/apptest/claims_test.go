@@ -2,8 +2,10 @@ package apptest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app"
+	"github.com/orderworker/orderworker/worker/workerhttp"
 )
 
 // printing is tickets with a step whose connection drops after each call.
@@ -64,4 +67,58 @@ func TestService_WarnsOfClaimsThatMayRepeatACall(t *testing.T) {
 			require.Contains(t, s.Run("check"), want)
 		})
 	}
+}
+
+var intervene = worker.ClaimConfig{Lease: time.Minute, OnceOnly: true, OnExpired: worker.Intervene}
+
+// testClaimed runs f with a program that has h for its messages and for POST /orders.
+func testClaimed(t *testing.T, h worker.HandlerFunc, f func(s *Service, log *logged)) {
+	p := withRoute(app.Program{Name: "orders", Types: []string{"order"}, Handler: h, Claim: intervene}, h)
+	Test(t, p, func(t *testing.T, s *Service) {
+		log := &logged{reporter: t}
+		s.deployment.t = log
+		s.Restart()
+		f(s, log)
+	})
+}
+
+func TestService_ReportsARejectionAfterACall(t *testing.T) {
+	t.Parallel()
+
+	h := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, _ = worker.Once(ctx, m, "charge", func(context.Context) (string, error) { return "declined", nil })
+		return worker.Effects{}, workerhttp.Reject(http.StatusPaymentRequired, "Declined", "Try another card.")
+	}
+
+	testClaimed(t, h, func(s *Service, log *logged) {
+		s.WhenRequest("POST /orders", `{}`, "Idempotency-Key: k").
+			ThenStatus(http.StatusPaymentRequired).
+			ThenBody(`{"code":"Declined","uncommittedCall":true}`)
+
+		require.Regexp(t, `apptest: warning: .*needs an operator.*workerhttp.Respond`, log.text)
+		require.Contains(t, s.Run("claims", "list"), "charge")
+	})
+}
+
+func TestService_ReportsALoopThatHidesItsErrors(t *testing.T) {
+	t.Parallel()
+
+	h := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, _ = worker.Once(ctx, m, "first", func(context.Context) (int, error) { return 0, errors.New("busy") })
+		_, _ = worker.Once(ctx, m, "second", func(context.Context) (int, error) { return 1, nil })
+		return worker.Effects{}, worker.Unavailable("mail", errors.New("some failed"))
+	}
+
+	testClaimed(t, h, func(s *Service, log *logged) {
+		for range 4 {
+			s.WhenRequest("POST /orders", `{}`, "Idempotency-Key: k").ThenStatus(http.StatusServiceUnavailable)
+		}
+		s.WhenRequest("POST /orders", `{}`, "Idempotency-Key: k").
+			ThenStatus(http.StatusInternalServerError).
+			ThenHeader("Retry-After", "").
+			ThenBody(`{"code":"StepSkipped","uncommittedCall":true}`)
+
+		require.Regexp(t, `apptest: warning: .*step "first" was not called.*errors.Join`, log.text)
+		require.Contains(t, s.Run("claims", "list"), "second")
+	})
 }

@@ -3,10 +3,10 @@
 package steps
 
 import (
+	"cmp"
 	"errors"
-	"maps"
+	"fmt"
 	"slices"
-	"strings"
 	"sync"
 )
 
@@ -18,7 +18,7 @@ var (
 	ErrClosed   = errors.New("steps: the claim has ended")
 	ErrStarted  = errors.New("steps: the step has begun and has no result")
 	ErrReplaced = errors.New("an earlier run went on to another step after a failed one")
-	ErrFull     = errors.New("steps: too many steps")
+	ErrFull     = fmt.Errorf("a message can have at most %d Once steps", Max)
 )
 
 // A Step is one external call. It converts to worker.Step.
@@ -75,11 +75,12 @@ type Ledger struct {
 	started   map[string]bool // steps that this run has called and that may have taken effect
 	reached   map[string]bool // steps whose result this run has received
 	known     map[string]bool // steps that this run has begun or read
+	read      map[string]bool // steps whose result this run has read without beginning them
 	failed    map[string]bool // steps that have failed in this run, until they begin again
 	failures  []failure
-	usesSteps bool // the run's steps are its only external effects
-	acted     bool // this run may have had an effect outside its steps
-	concluded bool // a reconciler has accounted for every step
+	usesSteps bool     // the run's steps are its only external effects
+	acted     bool     // this run may have had an effect outside its steps
+	concluded *History // as a reconciler has left it, or nil
 	closed    bool
 }
 
@@ -92,6 +93,7 @@ func NewLedger(h History, onceOnly bool) *Ledger {
 		started:   map[string]bool{},
 		reached:   map[string]bool{},
 		known:     map[string]bool{},
+		read:      map[string]bool{},
 		failed:    map[string]bool{},
 	}
 	l.Adopt(h)
@@ -126,7 +128,7 @@ func (l *Ledger) Begin(name, within string) ([]byte, error) {
 	h := &l.history
 	switch i := h.index(name); {
 	case i >= 0 && !h.Steps[i].Pending():
-		l.knowNested(name)
+		l.markWithNested(l.known, name)
 		return h.Steps[i].Result, nil
 	case l.closed:
 		return nil, ErrClosed
@@ -164,41 +166,54 @@ func (l *Ledger) Read(name string) (Step, bool) {
 
 	step := l.history.Steps[i]
 	if !step.Pending() {
-		l.known[name] = true
-		l.knowNested(name)
+		l.markWithNested(l.known, name)
+		l.markWithNested(l.read, name)
 	}
 	return step, true
 }
 
-// knowNested accounts for the completed steps within one whose result the run has, because its
-// function is not called again.
-func (l *Ledger) knowNested(outer string) {
+// markWithNested adds a step to a set, with the completed steps within it. Its result stands for
+// theirs, because its function is not called again.
+func (l *Ledger) markWithNested(set map[string]bool, name string) {
+	set[name] = true
 	for _, s := range l.history.Steps {
-		if s.Within == outer && !s.Pending() && !l.known[s.Name] {
-			l.known[s.Name] = true
-			l.knowNested(s.Name)
+		if s.Within == name && !s.Pending() && !set[s.Name] {
+			l.markWithNested(set, s.Name)
 		}
 	}
 }
 
-// Conclude records that a reconciler has accounted for every step.
-func (l *Ledger) Conclude() {
+// AllRead reports whether there are steps, and [Ledger.Read] has returned the result of each.
+func (l *Ledger) AllRead() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	l.concluded = true
+	unread := func(s Step) bool { return !l.read[s.Name] }
+	return l.history.completed() && !slices.ContainsFunc(l.history.Steps, unread)
+}
+
+// Conclude records that a reconciler has accounted for every step, and has left them as in found.
+func (l *Ledger) Conclude(found []Step) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	l.concluded = &History{Steps: found}
 	for _, s := range l.history.Steps {
 		l.known[s.Name] = true
 	}
 }
 
-// Unresolved returns the names of the steps in doubt that no reconciler has accounted for.
-func (l *Ledger) Unresolved() (names []string) {
+// ToCommit returns the steps for the committed record.
+func (l *Ledger) ToCommit() []Step {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return slices.Clone(cmp.Or(l.concluded, &l.history).Steps)
+}
 
-	for _, s := range l.history.Steps {
-		if s.Name != "" && s.Pending() && !l.concluded {
+// Unresolved returns the names of the steps in doubt that no reconciler has accounted for.
+func (l *Ledger) Unresolved() (names []string) {
+	for _, s := range l.ToCommit() {
+		if s.Name != "" && s.Pending() {
 			names = append(names, s.Name)
 		}
 	}
@@ -240,82 +255,6 @@ func (l *Ledger) Undo(name string) {
 	}
 }
 
-// A failure is an error that a step has returned to the handler.
-type failure struct {
-	step string
-	err  error
-	// after holds the steps that the run had begun or read by then. They cannot be its fallbacks.
-	after map[string]bool
-}
-
-func (f failure) withheld() bool { return errors.Is(f.err, ErrReplaced) }
-
-// causes reports whether the handler's error passes the failure on. Only the error of a withheld
-// step has a text that cannot occur by chance.
-func (f failure) causes(err error) bool {
-	return errors.Is(err, f.err) || f.withheld() && strings.Contains(err.Error(), f.err.Error())
-}
-
-// Fail records that a step has returned an error, so that the next may be its fallback.
-func (l *Ledger) Fail(name string, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
-	// If two steps fail with one error value, the handler may mean the later one.
-	ambiguous := func(f failure) bool { return !f.withheld() && errors.Is(err, f.err) }
-	l.failures = append(slices.DeleteFunc(l.failures, ambiguous), failure{name, err, maps.Clone(l.known)})
-	l.failed[name] = true
-}
-
-// Retry records that the handler has returned err. If that is the error of a step, the steps that
-// followed have not stood in for it, and the next run may begin it again. Retry reports whether it
-// has freed a step, and returns the error of one that this run was refused, or nil.
-func (l *Ledger) Retry(err error) (freed bool, withheld error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
-	for _, f := range l.failures {
-		if withheld == nil && f.withheld() {
-			withheld = f.err
-		}
-		if err != nil && f.causes(err) {
-			freed = l.free(f) || freed
-		}
-	}
-	return freed, withheld
-}
-
-// FreeWithheld lets the next run begin the steps that this run was refused, and reports whether it
-// has freed one. It frees none if another step has failed, because that explains the run's failure.
-func (l *Ledger) FreeWithheld() (freed bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
-	for _, f := range l.failures {
-		nested := func(s Step) bool { return s.Fallback && s.Within == f.step }
-		if !f.withheld() && !slices.ContainsFunc(l.history.Steps, nested) {
-			return false
-		}
-	}
-
-	for _, f := range l.failures {
-		freed = l.free(f) || freed
-	}
-	return freed
-}
-
-// free records that the steps which the run has reached after f are not its fallbacks, and reports
-// whether that is news.
-func (l *Ledger) free(f failure) (freed bool) {
-	for i, s := range l.history.Steps {
-		if s.Fallback && l.known[s.Name] && !f.after[s.Name] {
-			l.history.Steps[i].Fallback = false
-			freed = true
-		}
-	}
-	return freed
-}
-
 // Reach records that the run has received a step's result, and reports whether it had before.
 func (l *Ledger) Reach(name string) (again bool) {
 	l.mu.Lock()
@@ -342,6 +281,7 @@ func (l *Ledger) Reject(name string) {
 	defer l.mu.Unlock()
 
 	delete(l.known, name)
+	delete(l.read, name)
 	l.started[name] = true
 	if i := l.history.index(name); i >= 0 && l.history.Steps[i].Supplied {
 		l.history.Steps[i].Result = nil
@@ -388,8 +328,8 @@ type State struct {
 	// Replayable is true if the handler uses steps and none is in doubt, so it can safely run
 	// again.
 	Replayable bool
-	// Completed is true if there are steps and each has a result.
-	Completed bool
+	// Named is true if there are steps and each has a name, so a committed record can list any doubt.
+	Named bool
 	// OnceOnly is true if Steps accounts for every call, even if it is empty.
 	OnceOnly bool
 }
@@ -408,7 +348,7 @@ func (l *Ledger) State() State {
 		Previous:   l.history.Unaccounted,
 		InDoubt:    h.InDoubt(),
 		Replayable: !h.InDoubt() && (l.usesSteps || len(h.Steps) > 0), // a failed step leaves no entry
-		Completed:  h.completed(),
+		Named:      len(h.Steps) > 0 && h.index("") < 0,
 		OnceOnly:   l.onceOnly && !h.Unaccounted,
 	}
 }

@@ -36,18 +36,18 @@ func TestLedger_State(t *testing.T) {
 			want:     State{Replayable: true, OnceOnly: true},
 		},
 		{name: "a declared doubt overrides that", onceOnly: true, calls: calls{doubt}, want: State{InDoubt: true}},
-		{name: "an intent is in doubt", calls: calls{begin}, want: State{Steps: pending, InDoubt: true}},
+		{name: "an intent is in doubt", calls: calls{begin}, want: State{Steps: pending, InDoubt: true, Named: true}},
 		{
 			name:  "a result ends the doubt",
 			calls: calls{begin, finish, suspect},
-			want:  State{Steps: done, Replayable: true, Completed: true},
+			want:  State{Steps: done, Replayable: true, Named: true},
 		},
 		{name: "a failed call leaves nothing", calls: calls{suspect, begin, undo}, want: State{Replayable: true}},
 		{
 			name:    "a failed call does not clear an earlier intent",
 			history: History{Steps: pending, Unaccounted: true},
 			calls:   calls{begin, undo},
-			want:    State{Steps: pending, Previous: true, InDoubt: true},
+			want:    State{Steps: pending, Previous: true, InDoubt: true, Named: true},
 		},
 		{
 			name:  "a doubt beside completed steps gets an unnamed step",
@@ -58,13 +58,13 @@ func TestLedger_State(t *testing.T) {
 			name:    "an unusable supplied result reopens its step",
 			history: History{Steps: []Step{{Name: "charge", Result: done[0].Result, Supplied: true}}},
 			calls:   calls{begin, reject},
-			want:    State{Steps: pending, InDoubt: true},
+			want:    State{Steps: pending, InDoubt: true, Named: true},
 		},
 		{
 			name:    "an unusable recorded result is kept",
 			history: History{Steps: done},
 			calls:   calls{begin, reject},
-			want:    State{Steps: done, Replayable: true, Completed: true},
+			want:    State{Steps: done, Replayable: true, Named: true},
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -162,7 +162,7 @@ func TestLedger_SkippedAreNeitherBegunNorRead(t *testing.T) {
 	require.Equal(t, []Step{{Name: "skipped", Result: paid}, {Name: "in doubt"}}, l.Skipped())
 	require.Equal(t, []string{"retried", "in doubt", "new"}, l.Unresolved())
 
-	l.Conclude()
+	l.Conclude(nil)
 	require.Empty(t, l.Skipped())
 	require.Empty(t, l.Unresolved())
 }

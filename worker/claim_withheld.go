@@ -1,0 +1,78 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/orderworker/orderworker/worker/internal/steps"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+// Two handlers can have the same history. One fails to charge at a provider, charges at a second,
+// and then fails for a reason of its own. The other fails to notify a recipient, notifies a second,
+// and returns "1 of 2 failed". Repeating the failed call would charge twice in the first, and is all
+// that the second lacks. So the call is withheld, and a handler that keeps failing needs an operator.
+
+// lastWithheldAttempt is the attempt of a claim from which such a failure is final. The attempts
+// before it let a passing failure end.
+const lastWithheldAttempt = 5
+
+// judgeWithheld deals with the steps of a run whose handler has returned an error and would be
+// retried. It returns res, or the final result that replaces it.
+func (t *transaction) judgeWithheld(ctx context.Context, res *result) *result {
+	u, ledger := t.run, t.lease.ledger
+	freed := ledger.Retry(u.err)
+	alone, withheld := ledger.Withheld()
+	if withheld == nil {
+		return res
+	}
+
+	// A call or a statement that has failed may yet succeed, and is retried like any other.
+	unexplained := !freed && alone && u.txState.Err == nil
+	if unexplained && t.mayCallWithheld(res) && ledger.FreeFailed() {
+		t.warnOfWithheld(ctx, "retrying a failed step; a fallback may have replaced it", withheld)
+		freed, unexplained = true, false
+	}
+
+	u.freedStep = freed && !ledger.State().InDoubt
+	if !unexplained {
+		return res
+	}
+
+	t.warnOfWithheld(ctx, "the handler fails while one of its steps is not called", withheld)
+	if !errors.Is(u.err, withheld) && t.lease.forHandler().Attempt < lastWithheldAttempt {
+		return res.as(res.cause, res.reason, fmt.Sprintf("%s (%v)", res.detail, withheld))
+	}
+
+	return result{}.as(CauseInvalidEffects, reason.StepSkipped, fmt.Sprintf(
+		"%v. %s Nothing was committed, and the claim keeps the results of the other steps. %s",
+		withheld, fixWithheld(withheld), res.detail))
+}
+
+// mayCallWithheld reports whether the program or an operator accepts that a call and its fallback
+// may both be made. An operator who reprocesses a message during an outage that its handler
+// declares has accepted nothing.
+func (t *transaction) mayCallWithheld(res *result) bool {
+	_, outage := errors.AsType[*DependencyError](res.err)
+	waits := outage || res.cause == CauseRetryLater
+
+	return t.pipeline.config.Claim.OnExpired == TakeOver || t.retriedByOperator() && !waits
+}
+
+func (t *transaction) warnOfWithheld(ctx context.Context, text string, withheld error) {
+	t.pipeline.config.Logger.LogAttrs(ctx, slog.LevelWarn, text,
+		slog.String("message_id", t.message.MessageID),
+		slog.String("detail", withheld.Error()),
+		slog.String("fix", fixWithheld(withheld)))
+}
+
+func fixWithheld(withheld error) string {
+	if errors.Is(withheld, steps.ErrFull) {
+		return "Make fewer calls for one message, for example by sending a message for each."
+	}
+	return "If the handler needs both calls, make it return the errors of Once, for example with errors.Join. " +
+		"If the later step is a fallback, end the handler's own failure before you reprocess, which may " +
+		"otherwise make both calls, and try both providers in one step from now on."
+}

@@ -40,8 +40,10 @@ func TestDocs_SnippetsComeFromExamples(t *testing.T) {
 	var code strings.Builder
 	programs, err := filepath.Glob(filepath.FromSlash("docs/examples/*/*.go"))
 	require.NoError(t, err)
+	examples, err := filepath.Glob(filepath.FromSlash("worker/example_*_test.go"))
+	require.NoError(t, err)
 
-	for _, p := range programs {
+	for _, p := range append(programs, examples...) {
 		text, err := os.ReadFile(p)
 		require.NoError(t, err)
 		code.Write(text)

@@ -8,10 +8,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/stretchr/testify/assert"
+
+	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/workerhttp"
@@ -176,5 +185,279 @@ func init() {
 				}))
 			w.send("m1", "", `{}`)
 		},
+	}
+}
+
+// patience is twice the time for which a handler's error is retried.
+const patience = 4 * time.Hour
+
+// asMessage sends one message. Unlike send, it records one that is never settled.
+func asMessage(w *world, c worker.Config, h worker.Handler) {
+	w.work(c, h)
+	w.SendMessages(&azservicebus.Message{
+		MessageID: new("m1"), Body: []byte(`{}`), ApplicationProperties: map[string]any{"tenant": "p"},
+	})
+
+	for deadline := time.Now().Add(patience); !w.settled() && time.Now().Before(deadline); {
+		time.Sleep(5 * time.Second)
+	}
+
+	switch letters := w.DeadLetters(); {
+	case !w.settled():
+		w.note("settled", "never")
+	case len(letters) > 0:
+		w.note("settled", "dead-lettered as %s", letters[0].Reason)
+	default:
+		w.note("settled", "completed")
+	}
+}
+
+// asRequest repeats one request until its response is final, and notes each change of the response.
+func asRequest(w *world, c worker.Config, h worker.Handler) {
+	committer := w.committer(c)
+	request := worker.Request{
+		Caller: "web", Key: "k1", Operation: "POST /orders", Body: []byte(`{}`), Properties: map[string]any{"tenant": "p"},
+	}
+
+	var last string
+	deadline := time.Now().Add(patience)
+	for pause := 15 * time.Second; time.Now().Before(deadline); pause = min(2*pause, 15*time.Minute) {
+		ctx, cancel := context.WithTimeout(w.t.Context(), 30*time.Second)
+		response, err := committer.Commit(ctx, request, h)
+		cancel()
+
+		answer, final := answerOf(response, err)
+		if errors.Is(err, worker.ErrUncommittedCall) {
+			answer += " with an uncommitted call"
+		}
+		if answer != last {
+			w.note("responses", "%s", answer)
+		}
+		if final {
+			return
+		}
+
+		last = answer
+		time.Sleep(pause)
+	}
+	w.note("responses", "never final")
+}
+
+func answerOf(response worker.Response, err error) (answer string, final bool) {
+	rejection, rejected := errors.AsType[*worker.RejectError](err)
+	failure, failed := errors.AsType[*worker.FailedError](err)
+
+	switch {
+	case err == nil && response.Ignored != "":
+		return "ignored as " + response.Ignored, true
+	case err == nil:
+		return "committed", true
+	case errors.Is(err, worker.ErrRequestInDoubt):
+		return "in doubt", true
+	case rejected:
+		return "rejected as " + rejection.Reason, true
+	case failed:
+		return "failed as " + failure.Reason, true
+	}
+	return "retry", false
+}
+
+// addVariants adds a program for a message and one for a request, under each policy.
+func addVariants(topic, name string, onceOnly bool, handler func(*world) worker.HandlerFunc) {
+	if topics[topic] == nil {
+		topics[topic] = map[string]func(*world){}
+	}
+
+	policies := map[string]worker.ClaimPolicy{"Intervene": worker.Intervene, "TakeOver": worker.TakeOver}
+	for label, policy := range policies {
+		c := claiming(policy, onceOnly)
+		topics[topic][name+", message, "+label] = func(w *world) { asMessage(w, c, handler(w)) }
+		topics[topic][name+", request, "+label] = func(w *world) { asRequest(w, c, handler(w)) }
+	}
+}
+
+// A remote is another system, whose first calls fail with the errors in script.
+type remote struct {
+	w      *world
+	name   string
+	script []error
+	calls  atomic.Int32
+}
+
+// step calls the system in a step that has its name.
+func (r *remote) step(ctx context.Context, m worker.Message) (string, error) {
+	return worker.Once(ctx, m, r.name, func(context.Context) (string, error) {
+		if n := int(r.calls.Add(1)); n <= len(r.script) {
+			r.w.note("calls", "%s failed", r.name)
+			return "", r.script[n-1]
+		}
+
+		r.w.note("calls", "%s", r.name)
+		return r.name + "_1", nil
+	})
+}
+
+// losingOneRace makes the first commit of h fail, because a document that the run read has changed.
+func losingOneRace(w *world, h worker.HandlerFunc) worker.HandlerFunc {
+	w.put("o", `"status":"open"`)
+
+	var raced atomic.Bool
+	return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		if _, err := m.Read(ctx, "o"); err != nil {
+			return worker.Effects{}, err
+		}
+
+		effects, err := h(ctx, m)
+		if err == nil && !raced.Swap(true) {
+			w.put("o", `"status":"changed"`)
+		}
+		return effects, err
+	}
+}
+
+// notifying calls three recipients, of which one fails once, and returns the failures as one error.
+func notifying(w *world, failing int, report func([]error) error) worker.HandlerFunc {
+	recipients := []*remote{{w: w, name: "ann"}, {w: w, name: "bob"}, {w: w, name: "cy"}}
+	recipients[failing].script = []error{errors.New("status 503")}
+
+	return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		var failures []error
+		for _, r := range recipients {
+			if _, err := r.step(ctx, m); err != nil {
+				failures = append(failures, err)
+			}
+		}
+
+		if len(failures) > 0 {
+			return worker.Effects{}, report(failures)
+		}
+		return createOrder(ctx, m)
+	}
+}
+
+func init() {
+	summary := func(failures []error) error { return fmt.Errorf("%d of 3 failed", len(failures)) }
+	reports := map[string]func([]error) error{
+		"summary":     summary,
+		"RetryAfter":  func(failures []error) error { return worker.RetryAfter(time.Minute, summary(failures)) },
+		"Unavailable": func(failures []error) error { return worker.Unavailable("mail", summary(failures)) },
+		"joined":      func(failures []error) error { return errors.Join(failures...) },
+		"quoted":      func(failures []error) error { return fmt.Errorf("some failed: %v", failures) },
+	}
+
+	for name, report := range reports {
+		for i, place := range []string{"first", "middle", "last"} {
+			addVariants("loops", name+" of the "+place, true, func(w *world) worker.HandlerFunc {
+				return notifying(w, i, report)
+			})
+		}
+	}
+}
+
+func init() {
+	// Each program charges, then reads or not, and rejects.
+	reads := map[string]func(context.Context, *world, worker.Message){
+		"no read":   func(context.Context, *world, worker.Message) {},
+		"own read":  func(ctx context.Context, _ *world, m worker.Message) { _, _ = m.Read(ctx, "stock") },
+		"elsewhere": func(ctx context.Context, w *world, _ worker.Message) { w.readElsewhere(ctx) },
+	}
+
+	for name, read := range reads {
+		addVariants("rejections", name, true, func(w *world) worker.HandlerFunc {
+			card := &remote{w: w, name: "charge"}
+
+			return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+				if _, err := card.step(ctx, m); err != nil {
+					return worker.Effects{}, err
+				}
+
+				read(ctx, w, m)
+				return worker.Effects{}, workerhttp.Reject(http.StatusConflict, "SoldOut", "none left")
+			}
+		})
+	}
+}
+
+// readElsewhere reads another partition straight from the store, as Read of app.Env does.
+func (w *world) readElsewhere(ctx context.Context) {
+	o := w.StoreOptions()
+	o.Partition = partitioned().Admission.Partition
+	o.InboxRecords = true
+
+	store, err := cosmosstore.Open(ctx, o)
+	if assert.NoError(w.t, err) {
+		_, err = store.Read(ctx, "warehouse", "stock")
+		assert.ErrorIs(w.t, err, worker.ErrNotFound)
+		assert.NoError(w.t, store.Close())
+	}
+}
+
+// mailing charges, sends an email that fails with the errors in script, and goes on regardless.
+func mailing(w *world, end worker.HandlerFunc, script ...error) worker.HandlerFunc {
+	card, mail := &remote{w: w, name: "charge"}, &remote{w: w, name: "mail", script: script}
+
+	return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		if _, err := card.step(ctx, m); err != nil {
+			return worker.Effects{}, err
+		}
+
+		_, _ = mail.step(ctx, m)
+		return end(ctx, m)
+	}
+}
+
+func init() {
+	const topic = "lost-connections"
+
+	// The error of an HTTP client whose connection has dropped.
+	eof := &url.Error{Op: "Post", URL: "https://mail.example", Err: io.EOF}
+
+	addVariants(topic, "optional step and a race", true, func(w *world) worker.HandlerFunc {
+		return losingOneRace(w, mailing(w, createOrder, eof))
+	})
+	addVariants(topic, "optional step and Ignore", true, func(w *world) worker.HandlerFunc {
+		return mailing(w, returning(worker.Ignore("Done"), nil), eof)
+	})
+	addVariants(topic, "optional step, a race and Ignore", true, func(w *world) worker.HandlerFunc {
+		return losingOneRace(w, mailing(w, func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			if o, err := worker.Load[order](ctx, m, "o"); err != nil || o.Value.Status != "open" {
+				return worker.Ignore("NotOpen"), err
+			}
+			return createOrder(ctx, m)
+		}, eof))
+	})
+	addVariants(topic, "lookup without OnceOnly", false, func(w *world) worker.HandlerFunc {
+		return failingFirst(mailing(w, createOrder), eof, false)
+	})
+}
+
+func init() {
+	type sized struct {
+		Size string `json:"size"`
+		SKU  string `json:"sku"`
+		Qty  int    `json:"qty"`
+	}
+	type named struct {
+		SKU  string `json:"sku"`
+		Size string `json:"size"`
+		Qty  int    `json:"qty"`
+	}
+	type basket[T any] struct {
+		Lines []T `json:"lines"`
+	}
+	const lines = `"lines":[{"size":"L","sku":"tv","qty":1,"price":900},{"size":"M","sku":"cable","qty":2,"price":5}]`
+
+	// Each replacement gives the same Go value as the edit below it.
+	topics["replaced-lines"] = map[string]func(*world){
+		"another product": saving(lines, func(b *basket[sized]) { b.Lines = []sized{{"L", "radio", 1}} }),
+		"renamed product": saving(lines, func(b *basket[sized]) {
+			b.Lines = b.Lines[:1]
+			b.Lines[0].SKU = "radio"
+		}),
+		"another size": saving(lines, func(b *basket[named]) { b.Lines = append(b.Lines[1:], named{"tv", "XL", 1}) }),
+		"corrected size": saving(lines, func(b *basket[named]) {
+			b.Lines[0].Size = "XL"
+			slices.Reverse(b.Lines)
+		}),
 	}
 }

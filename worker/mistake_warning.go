@@ -12,8 +12,9 @@ import (
 // mistakeWarnings reports, once each, handlers that commit but probably not what was intended. They
 // are not refused, because each case also has a correct use.
 type mistakeWarnings struct {
-	split sync.Once
-	types sync.Map // the set of reflect.Type that have been checked
+	split    sync.Once
+	types    sync.Map // the set of reflect.Type that have been checked
+	unmarked sync.Map // the set of jsonmerge.Unmarked that have been reported, without their paths
 }
 
 // checkChanges warns of a change in a partition that no other message can reach. A program that
@@ -29,6 +30,28 @@ func (w *mistakeWarnings) checkChanges(ctx context.Context, c *Config, changes [
 			slog.String("fix", "If messages share documents, set Program.Partition (WORKER_PARTITION, or "+
 				"Config.Admission.Partition in a library) to their partition key, such as body:/orderId."))
 	})
+}
+
+// checkSlices warns of the slices in a saved document in which a new element could get the
+// undeclared members of a removed one. An edit can give the same Go value, and is saved correctly.
+func (w *mistakeWarnings) checkSlices(c *Config, document *jsonmerge.Source) {
+	for _, found := range document.Unmarked() {
+		// A recursive type has any number of paths, and one fix.
+		key := jsonmerge.Unmarked{Type: found.Type, Opaque: found.Opaque}
+		if _, reported := w.unmarked.LoadOrStore(key, true); reported {
+			continue
+		}
+
+		fix := "Embed worker.Undeclared in this type, or declare all its members."
+		if found.Opaque {
+			fix = "Declare all members of the slice's elements. Or remove this type's own JSON methods, " +
+				"which hide the slice, and embed worker.Undeclared in the elements' type."
+		}
+
+		c.Logger.LogAttrs(context.Background(), slog.LevelWarn,
+			"a saved slice has members that its Go type does not declare, and Save may give them to the wrong element",
+			slog.String("type", found.Type.String()), slog.String("path", found.Path), slog.String("fix", fix))
+	}
 }
 
 // checkFields warns if JSON cannot reach the fields of T, or of a struct within it.

@@ -36,8 +36,9 @@ type Doc[T any] struct {
 	// Exists reports whether the document was found.
 	Exists bool
 
-	id     string
-	source *jsonmerge.Source // nil if the document is absent
+	id       string
+	source   *jsonmerge.Source // nil if the document is absent
+	pipeline *Pipeline         // nil if the document is absent, or was loaded outside a run
 }
 
 // Load reads and decodes a document in the message's partition. An absent document is not an error.
@@ -64,6 +65,9 @@ func Load[T any](ctx context.Context, m Message, id string) (*Doc[T], error) {
 		return nil, fmt.Errorf("worker: document %q %w", id, explainID(err))
 	}
 
+	if u := runOf(ctx, m); u != nil {
+		d.pipeline = u.pipeline
+	}
 	return d, nil
 }
 
@@ -89,13 +93,18 @@ func explainID(err error) error {
 // Undeclared members follow their object. Save recognises it by its [Undeclared] field, if its
 // struct embeds one, or else by the pointer that was loaded, in any field, map or slice of Value.
 // Any other value is an edit of the object in its field or map key. In a slice, it continues the
-// element with the same content, or else with the same first field: make that an identifier.
+// element with the same content, or else with the same first field. A new element may then get
+// the members of the one that it replaces, so the worker warns once of each type at risk.
 //
 // If an edit can be mistaken for another that stores different undeclared members, as when lines
 // are renumbered, the message fails with [reason.InvalidEffects] and nothing is stored. Embedding
 // Undeclared resolves that. The message also fails if Value cannot be encoded, or if a pointer moves
 // into, out of or within a type with its own JSON methods while undeclared members depend on it.
 func (d *Doc[T]) Save() Change {
+	if p := d.pipeline; p != nil {
+		p.mistakes.checkSlices(p.config, d.source)
+	}
+
 	content, err := cmp.Or(d.source, &jsonmerge.Source{}).Merge(&d.Value)
 	change := Upsert(d.id, content) // the read makes it conditional
 	change.err = err

@@ -78,8 +78,7 @@ func borrowNotation(loaded, saved []*element) {
 func shareMember(a, b *node) bool {
 	others := b.byName()
 	return slices.ContainsFunc(a.members(), func(member *node) bool {
-		empty := slices.Contains([]string{"", "null", "false", "0", `""`, "[]", "{}"}, string(member.text))
-		return !empty && others[member.name] != nil && bytes.Equal(others[member.name].text, member.text)
+		return !member.isEmpty() && others[member.name] != nil && bytes.Equal(others[member.name].text, member.text)
 	})
 }
 

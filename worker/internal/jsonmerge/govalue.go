@@ -86,6 +86,7 @@ func (s schema) describe(n *node, v reflect.Value) {
 		return
 	}
 
+	n.goType = v.Type()
 	n.marked = s.markField(v).IsValid()
 	if isOpaque(v.Type()) {
 		describeOpaque(n)

@@ -2,6 +2,7 @@ package jsonmerge
 
 import (
 	"bytes"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -20,6 +21,10 @@ type node struct {
 	goMap   any  // the address of a map, which determines only the order of its members
 	marked  bool // a struct with a Mark, which is new unless the Mark is set
 	opaque  bool // it or a value around it has its own JSON methods
+
+	// These serve only [Source.Unmarked].
+	goType  reflect.Type // nil inside an opaque type
+	partial bool         // it was loaded from an object with undeclared members
 }
 
 func parse(text []byte) (*node, error) {
@@ -67,6 +72,10 @@ func (n *node) isObject() bool { return n != nil && bytes.HasPrefix(n.text, []by
 func (n *node) isArray() bool  { return n != nil && bytes.HasPrefix(n.text, []byte("[")) }
 func (n *node) isString() bool { return n != nil && bytes.HasPrefix(n.text, []byte(`"`)) }
 func (n *node) isNull() bool   { return n != nil && string(n.text) == "null" }
+
+func (n *node) isEmpty() bool {
+	return slices.Contains([]string{"", "null", "false", "0", `""`, "[]", "{}"}, string(n.text))
+}
 
 func (n *node) members() []*node {
 	if !n.isObject() {

@@ -16,6 +16,9 @@ func noteLoaded(loaded map[any]origin, stored, before *node) {
 	}
 
 	for child, decoded := range pairs {
+		if decoded == nil {
+			before.noteUndeclared(child)
+		}
 		if decoded != nil && decoded.pointer != nil {
 			loaded[decoded.pointer] = origin{child, decoded}
 		}

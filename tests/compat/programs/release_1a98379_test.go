@@ -216,7 +216,8 @@ func asMessage(w *world, c worker.Config, h worker.Handler) {
 func asRequest(w *world, c worker.Config, h worker.Handler) {
 	committer := w.committer(c)
 	request := worker.Request{
-		Caller: "web", Key: "k1", Operation: "POST /orders", Body: []byte(`{}`), Properties: map[string]any{"tenant": "p"},
+		Caller: "web", Key: "k1", Operation: "POST /orders", Body: []byte(`{}`),
+		Properties: map[string]any{"tenant": "p"},
 	}
 
 	var last string

@@ -76,6 +76,37 @@ func TestService_WarnsOnceOfMistakesThatCommit(t *testing.T) {
 	}
 }
 
+func TestService_WarnsOnceOfASliceWithoutUndeclared(t *testing.T) {
+	t.Parallel()
+
+	type batch struct{ Qty int }
+	const body = `{"sku":"chair"}`
+
+	h := saving[struct{ Batches []batch }]()
+	bySKU := admission.MustParsePartitionSource("body:/sku")
+	p := app.Program{Name: "stock", Handler: h, Changes: true, Partition: bySKU}
+
+	for name, commit := range map[string]func(s *Service, key string){
+		"message": func(s *Service, key string) { s.When(key, "Add", body).ThenCommitted() },
+		"request": func(s *Service, key string) {
+			s.WhenRequest("POST /orders", body, "Idempotency-Key: "+key).ThenStatus(http.StatusNoContent)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			Test(t, withRoute(p, h), func(t *testing.T, s *Service) {
+				log := &logged{reporter: t}
+				s.deployment.t = log
+				s.Given(`{"id":"stock-chair","pk":"chair","Batches":[{"Qty":1,"price":9}]}`)
+				commit(s, "k1")
+				commit(s, "k2")
+
+				require.Contains(t, log.text, "(type=apptest.batch) (path=/Batches). Embed worker.Undeclared")
+				require.Equal(t, 1, strings.Count(log.text, "apptest: warning"), log.text)
+			})
+		})
+	}
+}
+
 func TestService_GivesObserversOneEventPerRequest(t *testing.T) {
 	t.Parallel()
 

@@ -301,6 +301,10 @@ func (t *transaction) Finish(e worker.Effects, err error) worker.TxState {
 	if t.inStep.Load() {
 		state.Err = errInStep
 	}
+
+	if _, rejected := errors.AsType[*worker.RejectError](err); rejected && state.Err == nil && t.message.Claim != nil {
+		state.Used = len(t.queued) > 0 || t.session != nil && t.session.mayHaveWritten()
+	}
 	return state
 }
 

@@ -36,7 +36,8 @@ const (
 // acknowledgesCalls reports whether the run has read every step with [OnceResult] and has left
 // nothing to commit. Its rejection would drop any effects, and with them perhaps a refund.
 func (u *run) acknowledgesCalls() bool {
-	return u.lease.ledger.AllRead() && u.effects.empty()
+	wroteSQL := u.effects.resolved
+	return u.lease.ledger.AllRead() && u.effects.empty() && !wroteSQL
 }
 
 // warnOfRejectedCalls tells the developer why a rejection needs an operator.

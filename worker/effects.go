@@ -27,7 +27,7 @@ type Effects struct {
 	withoutRecord bool
 	replay        time.Duration
 	twoVersions   bool // SetVersion was called for two documents, which is invalid
-	resolved      bool // see [Done]
+	resolved      bool // empty effects are valid, after [Done] or work in a [Tx]
 }
 
 // empty reports whether e has nothing to store or send.

@@ -342,7 +342,8 @@ type Tx interface {
 // A TxState is for store implementations. It says what a run has done with its [Tx].
 type TxState struct {
 	// Used is true if there is work to commit, so that empty [Effects] are valid. Otherwise the
-	// effects go to [Store.Commit].
+	// effects go to [Store.Commit]. After a rejection under a claim, it should be false if the run has
+	// only read, or the request is listed as unfinished although it has acknowledged its steps.
 	Used bool
 	// Open is true if that work has begun in the store and holds locks.
 	Open bool

@@ -94,7 +94,8 @@ func planDeclined(t *testing.T) *declined {
 		Abandon: pipeline.AbandonClaim,
 	}
 
-	d.retry(func(context.Context, worker.Message) (worker.Effects, error) {
+	d.retry(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, _, _ = worker.OnceResult[any](ctx, m, "charge")
 		return worker.Effects{}, worker.Reject("Declined", errors.New("declined"))
 	})
 

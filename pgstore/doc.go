@@ -15,10 +15,13 @@
 // # Isolation
 //
 // Transactions are READ COMMITTED, where a handler that reads a row and then writes it can lose
-// another's update. If the worker has a partition source, each transaction first locks its
-// partition, so the handlers of one partition run one at a time on all replicas, at every
-// level. That does not cover other services, nor a worker without a partition source: use
-// SELECT ... FOR UPDATE there, or set [Options.Isolation].
+// another's update. Use a relative update such as SET cents = cents + $1, read with
+// SELECT ... FOR UPDATE, or set [Options.Isolation].
+//
+// If the worker has a partition source, each transaction first locks its partition, so the handlers
+// of one partition run one at a time on all replicas, at every level. That does not replace the
+// row's lock: other services do not take it, and partitions are compared as text, so two spellings
+// of one UUID do not wait for each other.
 //
 // The store sets the isolation level and the durability of each transaction itself, whatever the
 // role's defaults. A handler may use SET LOCAL ROLE, which applies only to its own statements.

@@ -41,19 +41,19 @@ func invoice(ctx context.Context, tx pgx.Tx, _ worker.Message, o order) (worker.
 		return worker.Effects{}, worker.Reject("InvalidOrder", errors.New("it needs an orderId and positive cents"))
 	}
 
-	// The partition is a lock, so no replica changes this balance between the read and the write.
-	q := db.New(tx)
-	balance, err := q.GetBalance(ctx, o.CustomerID)
-	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
-		return worker.Effects{}, err
-	}
-	if o.Cents > creditLimit-balance {
-		return worker.Effects{}, worker.Reject("OverCreditLimit", errors.New("the customer would owe too much"))
+	overLimit := worker.Reject("OverCreditLimit", errors.New("the customer would owe too much"))
+	if o.Cents > creditLimit { // the sum could overflow
+		return worker.Effects{}, overLimit
 	}
 
-	err = q.SetBalance(ctx, db.SetBalanceParams{CustomerID: o.CustomerID, Cents: balance + o.Cents})
+	// The update is relative, and locks the row until the commit. A rejection rolls it back.
+	q := db.New(tx)
+	balance, err := q.AddToBalance(ctx, db.AddToBalanceParams{CustomerID: o.CustomerID, Cents: o.Cents})
 	if err != nil {
 		return worker.Effects{}, err
+	}
+	if balance > creditLimit {
+		return worker.Effects{}, overLimit
 	}
 
 	created, err := q.CreateInvoice(ctx, db.CreateInvoiceParams(o))

@@ -111,7 +111,7 @@ func (s *store) CheckFit(ctx context.Context) []driver.Finding {
 	}
 	if c.with.Worker.Admission.Partition.IsKey() && c.Isolation == pgx.ReadCommitted {
 		found.Note("The program has no partition, so a handler that reads a row and then writes it is not protected " +
-			"from lost updates. Set WORKER_PARTITION, use SELECT ... FOR UPDATE, or raise POSTGRES_ISOLATION.")
+			"from lost updates. Use a relative update or SELECT ... FOR UPDATE, or raise POSTGRES_ISOLATION.")
 	}
 	return found
 }

@@ -9,6 +9,24 @@ import (
 	"context"
 )
 
+const addToBalance = `-- name: AddToBalance :one
+INSERT INTO balances (customer_id, cents) VALUES ($1, $2)
+ON CONFLICT (customer_id) DO UPDATE SET cents = balances.cents + excluded.cents
+RETURNING cents
+`
+
+type AddToBalanceParams struct {
+	CustomerID string `json:"customerId"`
+	Cents      int64  `json:"cents"`
+}
+
+func (q *Queries) AddToBalance(ctx context.Context, arg AddToBalanceParams) (int64, error) {
+	row := q.db.QueryRow(ctx, addToBalance, arg.CustomerID, arg.Cents)
+	var cents int64
+	err := row.Scan(&cents)
+	return cents, err
+}
+
 const createInvoice = `-- name: CreateInvoice :one
 INSERT INTO invoices (order_id, customer_id, cents) VALUES ($1, $2, $3)
 RETURNING number, order_id, customer_id, cents
@@ -53,6 +71,7 @@ type SetBalanceParams struct {
 	Cents      int64  `json:"cents"`
 }
 
+// Deprecated: Use AddToBalance, which cannot overwrite another transaction's change.
 func (q *Queries) SetBalance(ctx context.Context, arg SetBalanceParams) error {
 	_, err := q.db.Exec(ctx, setBalance, arg.CustomerID, arg.Cents)
 	return err

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/orderworker/orderworker/internal/pgcommit"
 	"github.com/orderworker/orderworker/internal/tokenerror"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/reason"
@@ -29,6 +30,7 @@ const (
 	codeOutOfRange          = "22003"
 	codeSequenceExhausted   = "2200H"
 	codeUniqueViolation     = "23505"
+	codeCheckViolation      = "23514"
 	codeReadOnly            = "25006"
 	codeInFailedTransaction = "25P02"
 	codeIdleTimeout         = "25P03"
@@ -69,6 +71,18 @@ func isInvalidValue(pg *pgconn.PgError) bool {
 	narrowed := pg.Code == codeOutOfRange && slices.Contains([]string{"int84", "int82"}, pg.Routine)
 	unknownLabel := pg.Routine == "enum_in" || pg.Routine == "enum_recv"
 	return classOf(pg) == classDataException && pg.Code != codeSequenceExhausted && !narrowed && !unknownLabel
+}
+
+// lacksPartition reports whether a row fits no partition of its table. The absence of a constraint's
+// name would not do, because a trigger that raises check_violation names none either.
+func lacksPartition(pg *pgconn.PgError) bool {
+	return pg.Code == codeCheckViolation && pg.Routine == "ExecFindPartition"
+}
+
+// noPartition returns the error for such a row.
+func noPartition(pg *pgconn.PgError) error {
+	return fmt.Errorf("%w: %w. Create the partition, or reject the values that need none", pgcommit.ErrNoPartition,
+		described{pg})
 }
 
 const fixMigrate = "Run the program's migrate command, or call Store.Migrate."
@@ -142,6 +156,10 @@ func (s *Store) commitFailed(pg *pgconn.PgError) error {
 		return fmt.Errorf("%w: %w", worker.ErrLocked, pg)
 	case isInvalidValue(pg):
 		return invalidValue(pg)
+	case lacksPartition(pg):
+		cause := noPartition(pg)
+		return &worker.UncertainError{Reason: reason.HandlerError, Cause: cause,
+			Detail: fmt.Sprintf("A statement of the handler failed in the commit: %v. Nothing was stored.", cause)}
 	}
 	return statementFailed(pg)
 }

@@ -229,6 +229,12 @@ func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 		return worker.Unavailable("sequence", pg)
 	}
 
+	_, later := errors.AsType[*worker.RetryError](err)
+	_, declared := errors.AsType[*worker.DependencyError](err)
+	if lacksPartition(pg) && !later && !declared { // the handler may have taken it for a violated check
+		return noPartition(pg)
+	}
+
 	// Only an error about the message's own data is a reason to reject or ignore it.
 	_, rejected := errors.AsType[*worker.RejectError](err)
 	aboutData := classOf(pg) == classIntegrity || classOf(pg) == classDataException || pg.Code == codeRaised

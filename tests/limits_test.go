@@ -63,7 +63,7 @@ var limits = []struct{ item, constants string }{
 	{"Connections for sessions, per replica and source", "maxSessionClients"},
 	{"Turn of a busy session", "sessionTurn"},
 
-	{"Retries of a violated constraint", "violationTime"},
+	{"Retries of a violated constraint other than a foreign key", "violationTime"},
 	{"Connections that open transactions leave free", "minReserved, maxReserved"},
 	{"Wait for a full server, while a replica has no connection at all", "pgstore.connectTimeout"},
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/orderworker/orderworker/internal/pgcommit"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
@@ -96,8 +97,8 @@ func finalFailure(res *result, inTxStore bool) *FailedError {
 	}
 
 	switch state := sqlState(res, inTxStore); {
-	case state == "2200H": // an exhausted sequence is no fault of the request
-		return nil
+	case state == "2200H", errors.Is(res.err, pgcommit.ErrNoPartition):
+		return nil // an exhausted sequence or a missing table partition is no fault of the request
 	case state == "23502", state == "23514", strings.HasPrefix(state, "22"), strings.HasPrefix(state, "54"):
 		return failed(reason.NeverStorable, ErrInvalidValue) // not null, check, data exceptions and limits
 	case strings.HasPrefix(state, "23"):
@@ -128,7 +129,8 @@ func finalFailure(res *result, inTxStore bool) *FailedError {
 func sqlState(res *result, inTxStore bool) string {
 	// A handler that asks for a retry knows better.
 	failed := res.cause == CauseHandlerError || res.cause == CauseUncertain || res.cause == CauseUnstorable
-	if e, ok := errors.AsType[sqlError](res.err); ok && failed && inTxStore {
+	_, declared := errors.AsType[*DependencyError](res.err)
+	if e, ok := errors.AsType[sqlError](res.err); ok && failed && !declared && inTxStore {
 		return e.SQLState()
 	}
 	return ""

@@ -90,18 +90,21 @@ func (j *job) Pass(ctx context.Context, g consumer.Gate) {
 	}
 
 	// Other retries are logged only when their delivery ends, which under a claim takes minutes.
-	if j.violated() && !j.warned {
+	if j.violation() != policy.NoViolation && !j.warned {
 		j.warned = true
 		attrs := attrsOf(j.event(EventRetried))
 		j.engine.pipeline.config.Logger.LogAttrs(ctx, slog.LevelWarn, "constraint violated", attrs...)
 	}
 }
 
-// violated reports whether the latest pass has failed on a constraint of a [TxStore].
-func (j *job) violated() bool {
+// violation returns the kind of constraint of a [TxStore] on which the latest pass has failed.
+func (j *job) violation() policy.Violation {
 	r := &j.t.result
 	failed := r.cause == CauseHandlerError || r.cause == CauseUncertain
-	return failed && j.engine.pipeline.txs != nil && violatedConstraint(r.err)
+	if !failed || j.engine.pipeline.txs == nil {
+		return policy.NoViolation
+	}
+	return violationOf(r.err)
 }
 
 func (j *job) Interrupt(err error) { j.t.interrupt(err) }
@@ -115,8 +118,8 @@ func (j *job) Status() consumer.Status {
 		RetryAfter: r.retryAfter,
 		Applied:    r.applied(),
 		Recorded:   r.cause == CauseCommitted && !t.commit.WithoutRecord && !t.commit.ImpliedRecord,
-		Doubted:    r.downstreamInDoubt() && (t.pipeline.txs == nil || !violatedConstraint(r.err)),
-		Violated:   j.violated(),
+		Doubted:    r.downstreamInDoubt() && (t.pipeline.txs == nil || !violationOf(r.err).RulesOutOutage()),
+		Violation:  j.violation(),
 		Route:      t.route,
 		Runs:       t.runs,
 		Decided:    t.run != nil && t.run.decided(),

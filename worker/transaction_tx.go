@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/pgcommit"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
+	"github.com/orderworker/orderworker/worker/internal/policy"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
@@ -27,12 +29,23 @@ type sqlError interface {
 	SQLState() string
 }
 
-// violatedConstraint reports whether err is a constraint violation. The database has then worked,
-// so it suggests no outage, unless the handler says so.
-func violatedConstraint(err error) bool {
+// violationOf returns the kind of constraint that err violates. It is none if the handler has
+// declared an outage.
+func violationOf(err error) policy.Violation {
 	e, ok := errors.AsType[sqlError](err)
 	_, downstream := errors.AsType[*DependencyError](err)
-	return ok && !downstream && strings.HasPrefix(e.SQLState(), "23")
+
+	switch {
+	case !ok || downstream || !strings.HasPrefix(e.SQLState(), "23"):
+		return policy.NoViolation
+	case errors.Is(err, pgcommit.ErrNoPartition):
+		return policy.NoPartition
+	case e.SQLState() == "23502":
+		return policy.NoValue
+	case e.SQLState() == "23503":
+		return policy.NoParent
+	}
+	return policy.BadRow
 }
 
 // beginTx gives a run its transaction, if the store has them. ctx is the run's.

@@ -189,7 +189,7 @@ func (d *delivery) plan(passes int) policy.Plan {
 	f := policy.Facts{
 		Cause:      s.Cause,
 		RetryAfter: s.RetryAfter,
-		Violated:   s.Violated,
+		Violation:  s.Violation,
 		Passes:     passes,
 		Runs:       s.Runs,
 		Claimed:    s.Claimed,

@@ -126,9 +126,8 @@ type Status struct {
 	Recorded bool
 	// Doubted is true if a downstream failure may be why the message's claim needs an operator.
 	Doubted bool
-	// Violated is true if the pass failed on a constraint of the database, which suggests no
-	// outage.
-	Violated bool
+	// Violation is the kind of constraint on which the pass failed, if any.
+	Violation policy.Violation
 
 	// Route is the routed type of the message, or "".
 	Route string

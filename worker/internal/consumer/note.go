@@ -64,7 +64,7 @@ func (d *delivery) recordFailure(s Status) {
 	}
 
 	n.LastFailure = d.c.waiting.Now()
-	if s.Violated && (n.Blame != "" || n.Cause != s.Cause.String()) {
+	if s.Violation.RulesOutOutage() && (n.Blame != "" || n.Cause != s.Cause.String()) {
 		n.FirstFailure = n.LastFailure // an earlier outage must not use up the time for a violation
 	}
 	n.FirstFailure = cmp.Or(n.FirstFailure, n.LastFailure)
@@ -72,8 +72,9 @@ func (d *delivery) recordFailure(s Status) {
 	n.Cause = s.Cause.String()
 	n.Detail = textfmt.Clip(cmp.Or(s.Detail, textfmt.ErrorText(s.Err)), maxNoteDetail)
 
+	mayBeOutage := s.Cause.MayBeDownstream() || s.Cause == policy.CauseHandlerOutage || s.Violation.MayBeOutage()
 	switch {
-	case s.Violated, !s.Cause.MayBeDownstream() && s.Cause != policy.CauseHandlerOutage:
+	case s.Violation.RulesOutOutage(), !mayBeOutage:
 		n.Dependency = ""
 		n.Blame = ""
 	case s.Dependency != "":
@@ -84,6 +85,9 @@ func (d *delivery) recordFailure(s Status) {
 		n.FirstFailure = n.LastFailure
 		n.Dependency = ""
 		n.Blame = waitlist.Undecided
+	}
+	if s.Violation == policy.NoPartition && n.Blame == waitlist.Undecided {
+		n.Blame = waitlist.Outage
 	}
 
 	n.Blame, d.probe = d.c.waiting.Failed(*n)

@@ -16,8 +16,8 @@ const (
 	movedBase = 20 * time.Millisecond
 	movedMax  = 2 * time.Second
 
-	// violationTime is how long a message that violates a constraint is retried. That covers a
-	// race, and a row that a slightly later message inserts.
+	// violationTime is how long a message that writes a [BadRow] is retried. That covers a race,
+	// and a change that a slightly later message makes.
 	violationTime = 3 * time.Minute
 )
 
@@ -61,8 +61,8 @@ type Facts struct {
 	// requested.
 	Cause      Cause
 	RetryAfter time.Duration
-	// Violated is true if the pass failed on a constraint of the database.
-	Violated bool
+	// Violation is the kind of constraint on which the pass failed, if any.
+	Violation Violation
 	// Passes and Runs count the passes and handler calls of this delivery.
 	Passes int
 	Runs   int
@@ -106,9 +106,17 @@ type Facts struct {
 	Jitter float64
 }
 
+// inOutage reports whether the pass's failure is put down to a downstream outage.
+func (f Facts) inOutage() bool {
+	return f.Note.Blame == waitlist.Outage && (f.Cause.MayBeDownstream() || f.Violation.MayBeOutage())
+}
+
+// brief reports whether the message is retried only for violationTime.
+func (f Facts) brief() bool { return f.Violation == BadRow || f.Violation == NoValue && !f.inOutage() }
+
 // Next returns the plan for a message. The caller carries it out as it is.
 func (c Config) Next(f Facts) Plan {
-	if f.Violated {
+	if f.brief() {
 		c.Spread = min(c.Spread, violationTime)
 	}
 
@@ -129,7 +137,7 @@ func (c Config) plan(f Facts, s situation, wait time.Duration) Plan {
 	p := Plan{Action: decide(s), Wait: wait}
 
 	switch {
-	case f.Violated && !s.lost() && !f.Stopping && f.Now.Sub(f.Note.FirstFailure) >= violationTime:
+	case f.brief() && !s.lost() && !f.Stopping && f.Now.Sub(f.Note.FirstFailure) >= violationTime:
 		return Plan{Action: DeadLetter} // a claim, or a high delivery limit, would prolong the retries
 	case p.Action == Hold && f.Rejected && !f.Stopping:
 		p.Action = Retry // other messages may well be committed, so it makes room for them
@@ -180,7 +188,7 @@ func (c Config) assess(f Facts) (situation, time.Duration) {
 
 	var wait time.Duration
 	switch {
-	case f.Cause == CauseHandlerOutage, f.Cause.MayBeDownstream() && f.Note.Blame == waitlist.Outage:
+	case f.Cause == CauseHandlerOutage, f.inOutage():
 		s.cause = CauseHandlerOutage
 		wait = c.HoldFor
 	case f.Cause == CauseStateMoved:
@@ -212,8 +220,7 @@ func (c Config) assess(f Facts) (situation, time.Duration) {
 // owed returns how much longer a message that fails in its last delivery would have been retried,
 // had restarts not spent its deliveries.
 func (c Config) owed(f Facts) time.Duration {
-	failing := f.Cause.MayBeDownstream() && f.Note.Blame != waitlist.Outage ||
-		f.Cause == CauseHandlerPanic || f.Cause == CauseUncertain
+	failing := !f.inOutage() && (f.Cause.MayBeDownstream() || f.Cause == CauseHandlerPanic || f.Cause == CauseUncertain)
 	if !failing || int(f.Deliveries) < c.MaxDeliveries || f.Claimed || f.Hung || f.Note.FirstFailure.IsZero() {
 		return 0
 	}

@@ -19,7 +19,9 @@ import (
 
 // Options configure a [Store]. Only URL is required.
 type Options struct {
-	// URL is a connection URL or a keyword/value string, as libpq accepts them.
+	// URL is a connection URL or a keyword/value string, as libpq accepts them. If it has several
+	// hosts and no target_session_attrs, a connection goes to the first that accepts writes, and to
+	// a read-only one only if none does.
 	URL URL
 	// Credential, if set, supplies Microsoft Entra ID tokens in place of a password. The server's
 	// certificate and name are then always verified, unless it is on the loopback interface.

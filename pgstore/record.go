@@ -198,18 +198,31 @@ func (s *Store) Find(ctx context.Context, _, documentID string) (worker.Record, 
 
 // find returns the record with an id, even if it is a released claim, or nil.
 func (s *Store) find(ctx context.Context, id string) (found *worker.Record, err error) {
-	read := func(statement string) error {
-		query := &pgx.QueuedQuery{SQL: s.qualify(statement), Arguments: []any{id}}
-		query.QueryRow(func(row pgx.Row) (err error) {
+	query := func(statement string) *pgx.QueuedQuery {
+		q := &pgx.QueuedQuery{SQL: s.qualify(statement), Arguments: []any{id}}
+		q.QueryRow(func(row pgx.Row) (err error) {
 			found, err = scanRecord(id, row)
 			return err
 		})
+		return q
+	}
 
+	read := func(statement string) error {
 		c, err := s.spare.acquire(ctx, id, false)
 		if err != nil {
 			return err
 		}
-		return s.callOn(c, func(c conn) error { return c.transact(ctx, query) })
+
+		return s.callOn(c, func(c conn) error {
+			err := c.transact(ctx, query(statement))
+			if !s.operator || !hasCode(err, codeReadOnly) {
+				return err
+			}
+
+			// A command that only looks needs no lock, and any other fails at its journal entry.
+			rollBack(c.pg(), c.rollback)
+			return c.transact(ctx, query(selectRecord))
+		})
 	}
 
 	if !s.plainReads.Load() {

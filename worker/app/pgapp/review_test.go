@@ -42,16 +42,22 @@ type browser struct {
 	client *http.Client
 }
 
-// serve starts the web UI with actions, and signs in.
-func (f *fixture) serve() *browser {
-	ctx, cancel := context.WithCancel(f.t.Context())
-	output, stdout := io.Pipe()
+// environ returns the settings with which a command reaches the fixture's broker and URL.
+func (f *fixture) environ() []string {
 	environ := []string{"POSTGRES_URL=" + f.url, "WORKER_ALLOW_KEYS=true"}
 	for _, pair := range f.Services.Environ() {
 		if strings.HasPrefix(pair, "SERVICEBUS_") {
 			environ = append(environ, pair)
 		}
 	}
+	return environ
+}
+
+// serve starts the web UI with actions, and signs in.
+func (f *fixture) serve() *browser {
+	ctx, cancel := context.WithCancel(f.t.Context())
+	output, stdout := io.Pipe()
+	environ := f.environ()
 
 	done := make(chan struct{})
 	go func() {

@@ -73,8 +73,8 @@ func isInvalidValue(pg *pgconn.PgError) bool {
 	return classOf(pg) == classDataException && pg.Code != codeSequenceExhausted && !narrowed && !unknownLabel
 }
 
-// lacksPartition reports whether a row fits no partition of its table. The absence of a constraint's
-// name would not do, because a trigger that raises check_violation names none either.
+// lacksPartition reports whether a row fits no partition of its table. That the error names no
+// constraint would not do, because a trigger that raises check_violation names none either.
 func lacksPartition(pg *pgconn.PgError) bool {
 	return pg.Code == codeCheckViolation && pg.Routine == "ExecFindPartition"
 }

@@ -39,20 +39,22 @@ func TestBilling_KeepsTheLimitForTwoSpellingsOfOneCustomer(t *testing.T) {
 			t.Parallel()
 			store := pgtest.Store(t, schema+tables+rows+trigger)
 
-			c, err := worker.NewCommitter(worker.Config{Admission: admission.Config{Partition: program.Partition}}, store)
+			config := worker.Config{Admission: admission.Config{Partition: program.Partition}}
+			c, err := worker.NewCommitter(config, store)
 			require.NoError(t, err)
 			defer c.Close()
 
-			h := pgstore.Handler(func(ctx context.Context, tx pgx.Tx, m worker.Message, o order) (worker.Effects, error) {
+			handle := func(ctx context.Context, tx pgx.Tx, m worker.Message, o order) (worker.Effects, error) {
 				_, err := invoice(ctx, tx, m, o)
 				return worker.Effects{}, err // there is no broker for its event
-			})
+			}
 
 			var errs [2]error
 			var both sync.WaitGroup
 			for i, id := range []string{customer, strings.ToUpper(customer)} {
 				body := fmt.Appendf(nil, `{"orderId":"%d","customerId":%q,"cents":%d}`, i, id, creditLimit)
-				both.Go(func() { _, errs[i] = c.Commit(t.Context(), worker.Request{Caller: "web", Key: id, Body: body}, h) })
+				request := worker.Request{Caller: "web", Key: id, Body: body}
+				both.Go(func() { _, errs[i] = c.Commit(t.Context(), request, pgstore.Handler(handle)) })
 			}
 			both.Wait()
 

@@ -102,8 +102,9 @@ func TestCommandsThatOnlyLook_WorkWithoutWriting(t *testing.T) {
 
 		get := looker.serve().get
 		for _, path := range []string{
-			"/", "/overview", "/dashboard", "/history", "/messages.csv", "/messages/2", "/messages/3", "/messages/3/edit",
-			"/lookup?key=m1", "/lookup?key=paid&caller=web", "/lookup?key=doubt&caller=web", "/erase?key=m1",
+			"/", "/overview", "/dashboard", "/history", "/messages.csv", "/messages/2", "/messages/3",
+			"/messages/3/edit", "/lookup?key=m1", "/lookup?key=paid&caller=web", "/lookup?key=doubt&caller=web",
+			"/erase?key=m1",
 		} {
 			require.NotRegexp(t, "store unavailable|SQLSTATE", get(path), path)
 		}

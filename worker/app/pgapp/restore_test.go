@@ -85,7 +85,7 @@ func TestRestore_ManualListsWhatWasLost(t *testing.T) {
 	request("web", "paid", nil)
 	request("a webhook", "event\x00", nil)
 	request("web", "doubt", errNoResponse)
-	f.ok("claims", "resolve", "resolved", "--caller", "web", "--as", "done", "--outcome", `"ch_2"`, "--reason", "checked")
+	f.ok("claims", "resolve", "resolved", "--caller", "web", "--as", "done", "--outcome", `"ch_2"`, "--reason", "seen")
 	request("web", "resolved", nil)
 	f.ok("erase", "erased", "--execute", "--reason", "asked")
 

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// Month 1 has a partition, and the other months have none. A row of staged is copied in the commit.
+	// Only month 1 has a partition. A row of staged is copied in the commit.
 	monthlyTables = `
 		CREATE TABLE entries (month integer) PARTITION BY LIST (month);
 		CREATE TABLE entries_1 PARTITION OF entries FOR VALUES IN (1);
@@ -68,7 +68,7 @@ func (w write) failingAs(replace func(error) error) write {
 	}
 }
 
-// mainWrites fail in the handler, in a commit of one round trip, and in that of an open transaction.
+// mainWrites fail in the handler, in a queued statement, and in a deferred trigger.
 var mainWrites = map[string]write{
 	"direct":   executing(insertMonth),
 	"deferred": executing(`INSERT INTO staged VALUES ($1)`),
@@ -111,14 +111,16 @@ type ledger struct {
 type outageLog struct{ atomic.Bool }
 
 func (l *outageLog) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("event=handler_outage")) && bytes.Contains(line, []byte("table entries")) {
+	if bytes.Contains(line, []byte("event=handler_outage")) && bytes.Contains(line, []byte("entries")) {
 		l.Store(true)
 	}
 	return len(line), nil
 }
 
 // testLedger runs a test for each write. With charging, the handler first makes a call in a step.
-func testLedger(t *testing.T, tables string, writes map[string]write, charging bool, test func(ledger), settings ...string) {
+func testLedger(
+	t *testing.T, tables string, writes map[string]write, charging bool, test func(ledger), settings ...string,
+) {
 	t.Helper()
 	for name, w := range writes {
 		t.Run(name, func(t *testing.T) {

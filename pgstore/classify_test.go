@@ -170,3 +170,27 @@ func TestUnregisteredType_IsNamed(t *testing.T) {
 		require.Equal(t, worker.Created, r.Judgement, r.Err)
 	}
 }
+
+func TestCommitter_DeclaredOutageOverridesAViolation(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	committer, err := worker.NewCommitter(b.config, b.store)
+	require.NoError(t, err)
+
+	for _, declared := range []bool{false, true} {
+		h := pgstore.Handler(func(ctx context.Context, tx pgx.Tx, _ worker.Message, _ deposit) (worker.Effects, error) {
+			_, err := tx.Exec(ctx, insertEntry, "request", -1)
+			if declared {
+				err = worker.Unavailable("ledger", err)
+			}
+			return worker.Effects{}, err
+		})
+
+		request := worker.Request{Caller: "web", Key: "k", Operation: "POST /deposits", Body: []byte(`{"cents":1}`)}
+		_, err := committer.Commit(t.Context(), request, h)
+		require.Error(t, err)
+
+		_, final := errors.AsType[*worker.FailedError](err)
+		require.Equal(t, !declared, final, err)
+	}
+}

@@ -44,6 +44,10 @@ type Options struct {
 	// KeepBodies stores each message's body in its inbox record, so that a conflict can be shown as a
 	// difference. Bodies may hold personal data.
 	KeepBodies bool
+	// AllowReadOnly is for the operator commands. It lets the store read a record without a lock if
+	// its session is read-only, as on a standby. A worker must not set it, because such a read may
+	// show a commit that a failover then loses.
+	AllowReadOnly bool
 
 	// Configure, if set, can change the pool's configuration, for example to register types or add a
 	// tracer. A hook that it replaces must call the one that it finds.

@@ -215,7 +215,7 @@ func (s *Store) find(ctx context.Context, id string) (found *worker.Record, err 
 
 		return s.callOn(c, func(c conn) error {
 			err := c.transact(ctx, query(statement))
-			if !s.operator || !hasCode(err, codeReadOnly) {
+			if !s.opts.AllowReadOnly || !hasCode(err, codeReadOnly) {
 				return err
 			}
 

@@ -28,8 +28,6 @@ type Store struct {
 	partitions partitionQueues
 	tracer     pgx.BatchTracer // the program's, or nil
 	location   string
-	// operator is true for the store of a command other than run.
-	operator bool
 
 	// claims is true once a worker's configuration has claims.
 	claims atomic.Bool
@@ -75,7 +73,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	installGuards(&config.ConnConfig.Config)
 	preferWritableHost(config, string(o.URL))
 
-	s := &Store{opts: o, location: location, operator: pgcommit.IsForOperator(ctx)}
+	s := &Store{opts: o, location: location}
 	s.partitions.queues = map[queueName]*partitionQueue{}
 	s.tracer, _ = config.ConnConfig.Tracer.(pgx.BatchTracer)
 

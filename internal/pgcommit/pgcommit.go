@@ -3,7 +3,6 @@
 package pgcommit
 
 import (
-	"context"
 	"errors"
 	"slices"
 )
@@ -11,17 +10,6 @@ import (
 // ErrNoPartition marks the error for a row that fits no partition of its table. Its SQLSTATE is
 // that of a violated check, although the database is usually at fault.
 var ErrNoPartition = errors.New("a table partition is missing")
-
-type operatorKey struct{}
-
-// ForOperator returns a context in which pgstore.Open opens the store of an operator's command.
-// Unlike a worker's, that store reads records without a lock if its session is read-only.
-func ForOperator(ctx context.Context) context.Context {
-	return context.WithValue(ctx, operatorKey{}, true)
-}
-
-// IsForOperator reports whether ctx derives from [ForOperator].
-func IsForOperator(ctx context.Context) bool { return ctx.Value(operatorKey{}) != nil }
 
 // Durably is a select list that makes the current transaction's commit wait for the disk and for
 // any synchronous standby, whatever the role's defaults. It also lets through the warning that is

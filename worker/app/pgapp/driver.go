@@ -10,7 +10,6 @@ import (
 
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	"github.com/orderworker/orderworker/internal/ops/source"
-	"github.com/orderworker/orderworker/internal/pgcommit"
 	"github.com/orderworker/orderworker/pgstore"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
@@ -70,10 +69,7 @@ func (postgres) Open(ctx context.Context, v settings.Values, with driver.Options
 	o := c.Options
 	o.Logger = with.Logger
 	o.Configure = c.configurePool(with.ApplicationID)
-
-	if !with.Serving {
-		ctx = pgcommit.ForOperator(ctx)
-	}
+	o.AllowReadOnly = !with.Serving
 
 	opened, err := pgstore.Open(ctx, o)
 	if err != nil {

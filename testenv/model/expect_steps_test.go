@@ -52,8 +52,8 @@ func (c *checker) leavesTime(stop, returned history.Event, t trace) bool {
 		!c.storeDown(0, from, end)
 }
 
-// checkCommitsInDoubt checks that an alert precedes every commit of a step without a result. No list
-// shows such a call, and the replica may die as soon as it has committed.
+// checkCommitsInDoubt checks that an alert precedes every commit of a step without a result. The
+// replica may die as soon as it has committed.
 func (c *checker) checkCommitsInDoubt() {
 	for _, v := range c.versions {
 		if !v.committed() || v.Request.Erased || len(v.pendingSteps()) == 0 {
@@ -118,10 +118,10 @@ func (c *checker) checkSkippedSteps() {
 	}
 }
 
-// skippedStep reports whether a run left out a step, without asking, after the call was made. So
-// does one that no longer needs its fallback, because a takeover has called the first step after all.
+// skippedStep reports whether a run left out a step, without asking, after the call was made, or
+// kept failing while it was refused one.
 func (c *checker) skippedStep(t trace) bool {
-	if c.routes[t.route].companion == fallback && !c.intervene && c.withheldBefore(t, t.settledBy) {
+	if c.awaitsWithheldCall(t) {
 		return true
 	}
 
@@ -138,9 +138,8 @@ func (c *checker) withheldBefore(t trace, seq int) bool {
 	})
 }
 
-// awaitsWithheldCall reports whether a message needs a call that only an operator can have made.
+// awaitsWithheldCall reports whether a message may need an operator because it was refused a step.
+// TakeOver makes the call, which spares a loop the operator, but leaves a fallback unreached.
 func (c *checker) awaitsWithheldCall(t trace) bool {
-	mayCall := !c.intervene || t.via.byOperator()
-
-	return !mayCall && c.routes[t.route].companion == counted && c.withheldBefore(t, len(c.events))
+	return (c.intervene || c.routes[t.route].companion == fallback) && c.withheldBefore(t, len(c.events))
 }

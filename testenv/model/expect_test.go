@@ -28,9 +28,8 @@ func expectations(s *scenario, o *oracle) findings {
 	c.checkCommitsInDoubt()
 	c.checkFallbacks()
 	c.checkSkippedSteps()
-	c.checkCallsAccountedFor()
 	c.checkCallsDisclosed()
-	c.checkUnfinishedRequests()
+	c.checkNeedlessListings()
 	c.checkUnclaimed()
 
 	c.checkRunOrder()

@@ -129,7 +129,7 @@ func (u *run) handle(ctx context.Context) (worker.Effects, error) {
 	u.decided = a.verb
 	switch a.verb {
 	case reject:
-		return worker.Effects{}, worker.Reject(string(rejectedWith(value)), errors.New("rejected by a rule"))
+		return u.besideRejection(ctx), worker.Reject(string(rejectedWith(value)), errors.New("rejected by a rule"))
 	case ignore:
 		return worker.Ignore("Rule"), nil
 	}

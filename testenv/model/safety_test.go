@@ -79,6 +79,7 @@ func replay(d deployment, routes []route, observed observation) *oracle {
 	o.checkReplies()
 	o.checkSteps()
 	o.checkRepeatedCalls()
+	o.checkCallsAccountedFor()
 	o.checkIdempotencyKeys()
 
 	return o

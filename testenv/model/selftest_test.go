@@ -114,6 +114,21 @@ func TestOracle_RejectsFalsifiedHistory(t *testing.T) {
 	}
 }
 
+func TestOracle_RejectsACallThatIsNotListed(t *testing.T) {
+	t.Parallel()
+
+	s := oneCharge()
+	s.requests = true
+	s.routes = []route{{call: onceToDecide, rules: []rule{{always, action{verb: reject}}}}}
+	s.messages[0].via = viaHTTP
+
+	o := observed(t, s)
+	require.Empty(t, check(s, o).String())
+
+	clear(o.surveys[0].Listed)
+	require.Contains(t, verdict{violations: check(s, o).violations}.String(), "call unaccounted for")
+}
+
 func TestVerdict_MissFailsOnlyFixedSeeds(t *testing.T) {
 	t.Parallel()
 

@@ -112,7 +112,7 @@ func (u *run) once(ctx context.Context, step string) (err error) {
 
 var errAfterFallback = errors.New("the handler's own failure")
 
-// orReserve falls back as the manual teaches. While the message's failure lasts, the handler fails
+// orReserve falls back to a step of its own. While the message's failure lasts, the handler fails
 // even after a successful fallback.
 func (u *run) orReserve(ctx context.Context, step string) (int64, error) {
 	result, first := u.step(ctx, step, u.calling(step))
@@ -128,7 +128,7 @@ func (u *run) orReserve(ctx context.Context, step string) (int64, error) {
 	result, err := u.step(ctx, reserve, u.calling(reserve))
 	if f := u.arrival.failure(); err == nil && f.temporary() && u.replica.world.elapsed() < f.end() {
 		u.noteHidden(step, first)
-		return 0, errAfterFallback
+		return 0, u.ownFailure(errAfterFallback)
 	}
 
 	return result, err
@@ -147,10 +147,47 @@ func (u *run) countFailures(ctx context.Context, step string) (int64, error) {
 		result = min(result, got)
 	}
 	if failures > 0 {
-		return 0, fmt.Errorf("%d calls failed", failures)
+		return 0, u.ownFailure(fmt.Errorf("%d calls failed", failures))
 	}
 
 	return result, nil
+}
+
+// ownFailure asks for a retry in one of the three ways.
+func (u *run) ownFailure(err error) error {
+	switch u.arrival.Amount % 3 {
+	case 1:
+		return worker.RetryAfter(15*time.Second, err)
+	case 2:
+		return worker.Unavailable("reservations", err)
+	}
+
+	return err
+}
+
+// opDropsEffects is a run that returns effects with its rejection.
+const opDropsEffects = "handler.drop"
+
+// besideRejection returns the effects of a run that rejects. Some runs first read the steps that they
+// have made, and some return a refund, which cannot be committed.
+func (u *run) besideRejection(ctx context.Context) worker.Effects {
+	if !u.route.call.usesOnce() {
+		return worker.Effects{}
+	}
+
+	if skips := u.route.call.lastStep() != ""; u.arrival.Amount%2 == 0 && (u.route.compensates || !skips) {
+		for _, step := range []string{charge, u.route.call.lastStep(), reserve} {
+			if result, done, _ := worker.OnceResult[int64](ctx, u.m, step); done {
+				u.replica.log(opReadStep, u.arrival, step, fmt.Sprint(result))
+			}
+		}
+	}
+	if u.arrival.Amount%3 != 0 {
+		return worker.Effects{}
+	}
+
+	u.replica.log(opDropsEffects, u.arrival, "", "")
+	return worker.Apply(worker.Patch(total, worker.Increment("/n", -u.amount)))
 }
 
 // opWithheld is a run that was refused the step Key, and fails with an error of its own.

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app"
 )
 
@@ -25,6 +26,7 @@ func main() {
 
 func program(layout string) (app.Program, error) {
 	p := app.Program{Name: "orderworker", Version: version}
+	p.PreviousPartitions = []admission.PartitionSource{flatPartition} // for a migration back to wrapped
 
 	switch layout {
 	case "", "wrapped":

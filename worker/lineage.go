@@ -121,7 +121,7 @@ func (g *manifestGuard) receiversIn(log manifest.Log) map[string][]knownReceiver
 		}
 
 		// Another program's partition function cannot be restored.
-		if admitter, err := g.admitterFor(current.Identity); err == nil {
+		if admitter, _, err := g.admitterFor(current.Identity); err == nil {
 			receivers[to] = append(receivers[to], knownReceiver{current.Source, admitter})
 		}
 	}

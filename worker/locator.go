@@ -20,8 +20,9 @@ type location struct {
 type earlierLocation struct {
 	location
 
-	err error // why the location is unknown
-	// superseded is true if it holds a claim although the key has a record at home.
+	refinement *refinement // nil unless the current key has parts that this one lacks
+	err        error       // why the location is unknown
+	// superseded is true if it holds a claim that must not be continued here.
 	superseded bool
 }
 
@@ -35,13 +36,23 @@ type locator struct {
 	earlier []earlierLocation
 }
 
-// find returns the message's inbox record, and its location if it is stored under replaced
-// settings.
-func (l *locator) find(ctx context.Context) (Record, *earlierLocation, error) {
+// located is the result of [locator.find].
+type located struct {
+	record Record
+	// earlier is the record's location if it is stored under replaced settings.
+	earlier *earlierLocation
+	// other is a former key of the message under which another message is committed, or zero.
+	other identity.Key
+}
+
+// find returns the inbox record of a, which is nil if the message cannot be read.
+func (l *locator) find(ctx context.Context, a *arrival) (located, error) {
 	p := l.pipeline
+
+	var other identity.Key
 	for _, at := range l.earlier {
 		if at.err != nil {
-			return Record{}, nil, &MisconfiguredError{
+			return located{}, &MisconfiguredError{
 				Cause: fmt.Errorf("a message may have a record under earlier settings, but %w", at.err),
 				Fix:   "Restore the replaced partition function in PreviousPartitions.",
 			}
@@ -51,27 +62,43 @@ func (l *locator) find(ctx context.Context) (Record, *earlierLocation, error) {
 		switch {
 		case errors.Is(err, ErrNotFound):
 		case err != nil:
-			return Record{}, nil, err
-		case record.outside(cmp.Or(at.partition, record.DocumentID)):
-		case !record.ordinary() && !p.manifest.foreign(&record):
+			return located{}, err
+		case record.outside(cmp.Or(at.partition, record.DocumentID)), record.ordinary(), p.manifest.foreign(&record):
+		case a != nil && l.refines(at) && at.refinement.separates(*a, at.location, record):
+			other = at.key
+		default:
 			at.superseded, err = l.supersedes(ctx, at, record)
 			if err != nil {
-				return Record{}, nil, err
+				return located{}, err
 			}
-			return record, &at, nil
+			return located{record: record, earlier: &at}, nil
 		}
 	}
 
 	record, err := p.find(ctx, l.home.partition, l.homeID)
-	return record, nil, err
+	return located{record: record, other: other}, err
+}
+
+// refines reports whether messages that share the key at an earlier location can have different
+// keys now. A request's key is the same under every key source.
+func (l *locator) refines(at earlierLocation) bool {
+	former := at.key
+	former.Consumer = l.home.key.Consumer
+	return at.refinement != nil && former != l.home.key
 }
 
 // supersedes reports whether an unfinished claim at an earlier location has a counterpart at the
 // current one, which a copy from after the overlap may have left. Both could otherwise commit.
+//
+// A claim without calls is also superseded if it may be another message's. It is released and not
+// passed over, because a replica of an earlier release could take it over for a copy of this one.
 func (l *locator) supersedes(ctx context.Context, at earlierLocation, earlier Record) (bool, error) {
 	// A [TxStore] has one record per key, whatever the partition.
 	if earlier.Claim == nil || at.key == l.home.key && (at.partition == l.home.partition || l.pipeline.txs != nil) {
 		return false, nil
+	}
+	if l.refines(at) && l.pipeline.claimsOn() && len(earlier.Steps) == 0 && !earlier.InDoubt() {
+		return true, nil
 	}
 
 	record, err := l.pipeline.find(ctx, l.home.partition, l.homeID)

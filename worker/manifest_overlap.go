@@ -29,10 +29,11 @@ type manifestView struct {
 
 // An overlap locates records under replaced settings, for messages enqueued up to until.
 type overlap struct {
-	admitter *admission.Admitter
-	err      error     // why admitter could not be built
-	since    time.Time // the migration
-	until    time.Time
+	admitter   *admission.Admitter
+	refinement *refinement
+	err        error     // why admitter could not be built
+	since      time.Time // the migration
+	until      time.Time
 }
 
 // covers goes by enqueue time, so a backlog or a dead letter stays protected however late it is
@@ -48,7 +49,7 @@ func (o overlap) covers(m *azservicebus.ReceivedMessage) bool {
 }
 
 func (g *manifestGuard) viewOf(current manifest.Generation, history manifest.Log) (*manifestView, error) {
-	admitter, err := g.admitterFor(current.Identity)
+	admitter, key, err := g.admitterFor(current.Identity)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +60,7 @@ func (g *manifestGuard) viewOf(current manifest.Generation, history manifest.Log
 	}
 
 	for _, o := range history.Overlaps() {
-		previous, err := g.admitterFor(o.Identity)
+		previous, formerKey, err := g.admitterFor(o.Identity)
 		if err != nil && time.Now().Before(o.Until) {
 			return nil, &MisconfiguredError{
 				Cause: fmt.Errorf("%w: the previous settings apply until %s, but %w",
@@ -67,18 +68,27 @@ func (g *manifestGuard) viewOf(current manifest.Generation, history manifest.Log
 				Fix: "Keep a replaced partition function in PreviousPartitions until then.",
 			}
 		}
-		view.overlaps = append(view.overlaps, overlap{admitter: previous, err: err, since: o.Since, until: o.Until})
+
+		view.overlaps = append(view.overlaps, overlap{
+			admitter:   previous,
+			refinement: newRefinement(formerKey, key),
+			err:        err,
+			since:      o.Since,
+			until:      o.Until,
+		})
 	}
 
 	return view, nil
 }
 
-func (g *manifestGuard) admitterFor(i manifest.Identity) (*admission.Admitter, error) {
+func (g *manifestGuard) admitterFor(i manifest.Identity) (*admission.Admitter, admission.KeySource, error) {
 	c, err := i.Apply(g.config.Admission, g.config.Manifest.PreviousPartitions)
 	if err != nil {
-		return nil, err
+		return nil, admission.KeySource{}, err
 	}
-	return admission.New(c)
+
+	a, err := admission.New(c)
+	return a, c.KeySource, err
 }
 
 // admitter returns the admitter for new records, which spells the consumer as the manifest does.
@@ -105,7 +115,7 @@ func (g *manifestGuard) earlierLocations(m *azservicebus.ReceivedMessage) []earl
 		// A message that the replaced settings reject was never stored under them.
 		key, partition, refusal := o.admitter.Key(m)
 		if refusal == nil {
-			locations = append(locations, earlierLocation{location: location{key, partition}})
+			locations = append(locations, earlierLocation{location: location{key, partition}, refinement: o.refinement})
 		}
 	}
 

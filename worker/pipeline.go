@@ -171,7 +171,8 @@ func (p *Pipeline) beginVerified(ctx context.Context, m *azservicebus.ReceivedMe
 }
 
 // Preview admits a message and compares it with the stored record, without calling the handler or
-// writing. If there is no record, the result has neither a Cause nor a Judgement.
+// writing. If there is no record, the result has neither a Cause nor a Judgement. It then has a
+// Detail only if another message is committed under its key from before a migration.
 func (p *Pipeline) Preview(ctx context.Context, m *azservicebus.ReceivedMessage) Result {
 	_, preview, _ := p.preview(ctx, m)
 	return preview
@@ -191,7 +192,8 @@ func (p *Pipeline) preview(
 		return t, t.export(t.exemption.preview()), false
 	}
 
-	record, earlier, err := t.locator.find(ctx)
+	found, err := t.locator.find(ctx, &t.arrival)
+	record, earlier := found.record, found.earlier
 	if earlier != nil {
 		stranded = t.locator.strands(*earlier)
 		t.relocate(earlier.location)
@@ -201,7 +203,7 @@ func (p *Pipeline) preview(
 	blocked := m.DeadLetterReason != nil && *m.DeadLetterReason == reason.StoredHashMissing
 	switch {
 	case errors.Is(err, ErrNotFound), err == nil && record.ordinary() && p.sharesPartitions() && !blocked:
-		return t, t.export(nil), stranded
+		return t, t.export(&result{detail: describeOther(found.other)}), stranded
 	case err != nil:
 		return t, t.export(storeFailed(ctx, err, t.runs)), stranded
 	}
@@ -251,7 +253,16 @@ func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) 
 		homeID:   key.DocumentID(),
 		earlier:  p.manifest.earlierLocations(m),
 	}
-	record, earlier, err := l.find(ctx)
+	t := transaction{arrival: arrival{pipeline: p}}
+	t.admit(m, p.handler)
+
+	var readable *arrival
+	if t.admitted {
+		readable = &t.arrival
+	}
+
+	found, err := l.find(ctx, readable)
+	record, earlier := found.record, found.earlier
 	if earlier != nil {
 		key = earlier.key
 		partition = earlier.partition

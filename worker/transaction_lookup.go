@@ -57,14 +57,15 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 		t.relocate(t.locator.home)
 	}
 
-	record, earlier, err := t.locator.find(ctx)
+	found, err := t.locator.find(ctx, &t.arrival)
+	record, earlier := found.record, found.earlier
 	if earlier != nil {
 		if record.Claim != nil { // only a claimed message returns home if the claim is released
 			t.need.inherit()
 		}
 		if record.Claim != nil && t.locator.strands(*earlier) {
 			res := newClaimMove(&t.arrival, earlier.location, record, &t.cost).run(ctx)
-			if res != nil {
+			if res != nil && !overtaken(res, record) {
 				return res
 			}
 			return t.lookUp(ctx)
@@ -87,6 +88,13 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 		return storeFailed(ctx, err, t.runs)
 	}
 	return nil
+}
+
+// overtaken reports whether other content was committed in place of a claim while it was moved.
+// That may be another message, which only a new lookup can tell.
+func overtaken(res *result, claim Record) bool {
+	existing := res.outcome.Existing
+	return res.judgement == Conflict && existing.Claim == nil && existing.DocumentID == claim.DocumentID
 }
 
 // leftToRun reports whether another message's record must not decide before the handler runs. The

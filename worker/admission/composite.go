@@ -53,6 +53,15 @@ func splitKeySource(text string) []string {
 	}
 }
 
+// Parts returns the sources that a [CompositeKey] combines. Any other source is its own only part.
+func (s KeySource) Parts() []KeySource {
+	var parts []KeySource
+	for _, part := range s.sources() {
+		parts = append(parts, KeySource{source: part})
+	}
+	return parts
+}
+
 // sources returns the parts of a composite key, or the only source of another.
 func (s KeySource) sources() []source {
 	if s.form != formComposite {

@@ -71,7 +71,7 @@ var rules = [...]rule{
 		kind:     NeverApplied,
 		first:    journal.Reprocess,
 		editable: true,
-		meaning:  "This message was not applied: nothing is stored under its key.",
+		meaning:  "This message was not applied: nothing is stored under its key.{former key}",
 		advice:   "Reprocess it once the cause has been fixed.",
 		discard:  Offer{Warning: discardsUnapplied},
 	},
@@ -401,6 +401,7 @@ func (v Verdict) fill(text, doing string) string {
 		"{reason}", optional(" (%s)", v.Reason),
 		"{cause}", cause,
 		"{detail}", v.Detail,
+		"{former key}", optional(" %s", v.Detail),
 	)
 	return strings.TrimSpace(replacer.Replace(text))
 }

@@ -141,7 +141,7 @@ func decide(l *queue.Message, r worker.Result, s source.Settings, now time.Time)
 		}
 	}
 
-	migrated := l.EnqueuedAt.Before(s.OverlapUntil)
+	migrated := l.FirstEnqueuedAt().Before(s.OverlapUntil)
 	if !migrated && (r.Admitted || r.Cause == worker.CauseRefused) {
 		if detail := otherSettings(l, r); detail != "" {
 			return Verdict{Kind: OtherSettings, Detail: detail}
@@ -192,8 +192,11 @@ func decide(l *queue.Message, r worker.Result, s source.Settings, now time.Time)
 	case ClaimExpired:
 		v.Obstacle = obstacleOf(l, s)
 	case NeverApplied:
+		// The record that caused the dead letter is not gone if it is now another message's.
+		separated := r.Detail != "" && l.DocumentID() != r.Commit.DocumentID
+
 		switch {
-		case storedWhenDeadLettered(l):
+		case storedWhenDeadLettered(l) && !separated:
 			v.Kind = KeyForgotten
 			v.Gone = true
 		case recordMayHaveExpired(l, s, now):

@@ -1,0 +1,141 @@
+package app_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/orderworker/orderworker/testenv"
+	"github.com/orderworker/orderworker/testenv/servicebus"
+	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/app"
+	"github.com/orderworker/orderworker/worker/app/apptest"
+	"github.com/orderworker/orderworker/worker/reason"
+)
+
+const byShipment = "body:/orderId,body:/shipment"
+
+func shipment(n int) string { return fmt.Sprintf(`{"orderId":"A","shipment":%d}`, n) }
+
+func passDuplicates(o *testenv.Options) {
+	o.Adjust = func(q *servicebus.Queue) { q.RequiresDuplicateDetection = false }
+}
+
+// shipping runs f against a program whose key is the order.
+func shipping(t *testing.T, p app.Program, f func(*testing.T, *apptest.Service)) {
+	t.Helper()
+	apptest.TestWith(t, p, passDuplicates, f, "WORKER_KEY=body:/orderId", "WORKER_DUPLICATE_DETECTION_WINDOW=0s")
+}
+
+// migrateKey changes the key of an idle program.
+func migrateKey(s *apptest.Service, key string, flags ...string) {
+	s.Run(append([]string{"manifest", "migrate", "--key=" + key, "--execute", "--reason=test"}, flags...)...)
+	s.Restart("WORKER_KEY=" + key)
+}
+
+func TestFinerKey_EndsTheConflicts(t *testing.T) {
+	t.Parallel()
+
+	for _, key := range []string{byShipment, "message-id"} {
+		for _, records := range []string{"embedded", "separate"} {
+			for _, tt := range []struct{ overlap, wait time.Duration }{{time.Hour, 0}, {time.Minute, 2 * time.Minute}, {}} {
+				t.Run(fmt.Sprint(key, " ", records, " ", tt), func(t *testing.T) {
+					t.Parallel()
+					p := subscriber()
+					p.Changes = records == "separate"
+
+					shipping(t, p, func(t *testing.T, s *apptest.Service) {
+						s.When("m1", "", shipment(1)).ThenCommitted()
+						for n := 2; n <= 4; n++ {
+							s.When(fmt.Sprint("m", n), "", shipment(n)).ThenDeadLettered(reason.ContentConflict)
+						}
+
+						migrateKey(s, key, "--overlap="+tt.overlap.String())
+						s.Advance(tt.wait + time.Second)
+						s.When("m5", "", shipment(5)).ThenCommitted()
+						if tt.wait < tt.overlap {
+							s.When("again", "", shipment(1)).ThenDuplicate()
+						}
+
+						require.Contains(t, s.Run("deadletter", "show", "2"), "under its former key A")
+						s.Run("deadletter", "reprocess", "2", "--reason=test")
+						s.Run("deadletter", "resubmit", "3", "--reason=test")
+						s.Run("deadletter", "edit", "4", "--message-id=edited", "--reason=test", "--accept-warning")
+
+						s.When("m2", "", shipment(2)).ThenDuplicate()
+						s.When("m3", "", shipment(3)).ThenDuplicate()
+						s.When("edited", "", shipment(4)).ThenDuplicate()
+						s.When("m5", "", shipment(5)).ThenDuplicate()
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestFinerKey_IsRolledBack(t *testing.T) {
+	t.Parallel()
+
+	shipping(t, subscriber(), func(_ *testing.T, s *apptest.Service) {
+		s.When("m1", "", shipment(1)).ThenCommitted()
+		migrateKey(s, byShipment)
+		s.When("m2", "", shipment(2)).ThenCommitted()
+
+		migrateKey(s, "body:/orderId")
+		s.When("m2", "", shipment(2)).ThenDuplicate()
+		s.When("m3", "", shipment(3)).ThenDeadLettered(reason.ContentConflict)
+
+		migrateKey(s, byShipment)
+		s.When("m1", "", shipment(1)).ThenDuplicate()
+		s.When("m2", "", shipment(2)).ThenDuplicate()
+		s.When("m3", "", shipment(3)).ThenCommitted()
+	})
+}
+
+func TestFinerKey_OtherMessageGoesOnOnceTheClaimHasEnded(t *testing.T) {
+	t.Parallel()
+
+	for name, end := range map[string][]string{
+		"dead letter resolved": {"deadletter", "resolve", "1", "--as=done", "--outcome=1"},
+		"claim released":       {"claims", "resolve", "A", "--as=not-done"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+
+			var charged []string
+			p := subscriber()
+			store := p.Handler
+			p.Claim = worker.ClaimConfig{Lease: time.Minute, OnceOnly: true, OnExpired: worker.Intervene}
+			p.Handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+				_, err := worker.Once(ctx, m, "charge", func(context.Context) (int, error) {
+					charged = append(charged, string(m.Body))
+					if len(charged) == 1 {
+						return 0, worker.InDoubt(errors.New("no response"))
+					}
+					return 1, nil
+				})
+				if err != nil {
+					return worker.Effects{}, err
+				}
+				return store.Handle(ctx, m)
+			})
+
+			shipping(t, p, func(t *testing.T, s *apptest.Service) {
+				s.When("m1", "", shipment(1)).ThenDeadLettered(reason.ClaimExpired)
+				migrateKey(s, byShipment)
+
+				s.When("m2", "", shipment(2)).ThenDeadLettered(reason.ContentConflict)
+				s.When("m3", "", shipment(1)).ThenDeadLettered(reason.ClaimExpired)
+				require.Contains(t, s.Run("deadletter", "show", "2"), "Resolve that claim first")
+
+				s.Run(append(end, "--reason=test")...)
+				s.Run("deadletter", "reprocess", "2", "--reason=test", "--accept-warning")
+				require.Equal(t, []string{shipment(1), shipment(2)}, charged)
+			})
+		})
+	}
+}

@@ -145,6 +145,10 @@ func (c config) migrate(ctx context.Context, out io.Writer, m worker.Migration, 
 		}
 		fmt.Fprintln(out, "overlap:", m.Overlap)
 		c.warnUnset(out, next.Identity, history.Last().Identity)
+		if next.Partition != history.Last().Partition && history.Last().Changes {
+			fmt.Fprintln(out, "warning: no documents are moved, and the handler will not see those in the former "+
+				"partitions. Copy the ones that it reads or changes before you start the workers.")
+		}
 	case m.ShareConsumer && !history.Confirmed():
 		fmt.Fprintf(out, "change: %s may share the consumer name %q\n", c.Broker.Queue, next.Consumer)
 	default:

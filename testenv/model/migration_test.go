@@ -22,6 +22,9 @@ const (
 	newKeySource migration = "key source"
 	newComposite migration = "composite key"
 	leaveDefault migration = "from the default partition"
+	// These begin with the order as the key, which several messages share.
+	orderToComposite migration = "finer composite key"
+	orderToMessageID migration = "finer key source"
 )
 
 // settings are what only a migration may change.
@@ -33,7 +36,10 @@ type settings struct {
 }
 
 // orderOf returns the order property of a message. It differs from every MessageId.
-func orderOf(key string) string { return "order-" + key }
+func orderOf(key string) string {
+	first, _, _ := strings.Cut(key, furtherShipment)
+	return "order-" + first
+}
 
 func (s settings) admission() admission.Config {
 	c := admission.Config{Partition: s.layout.source(), Consumer: s.consumer}
@@ -87,7 +93,7 @@ func (d deployment) final() settings {
 	return settings{
 		layout:       d.layout,
 		keyProperty:  d.migration == newKeySource,
-		keyComposite: d.migration == newComposite,
+		keyComposite: d.migration == newComposite || d.migration == orderToComposite,
 	}
 }
 
@@ -100,6 +106,8 @@ func (d deployment) initial() settings {
 		return settings{layout: misspelledKey}
 	case leaveDefault:
 		return settings{layout: defaultKey}
+	case orderToComposite, orderToMessageID:
+		return settings{layout: d.layout, keyProperty: true}
 	}
 
 	return settings{layout: d.layout}

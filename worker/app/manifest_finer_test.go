@@ -40,9 +40,10 @@ func migrateKey(s *apptest.Service, key string, flags ...string) {
 func TestFinerKey_EndsTheConflicts(t *testing.T) {
 	t.Parallel()
 
+	timings := []struct{ overlap, wait time.Duration }{{time.Hour, 0}, {time.Minute, 2 * time.Minute}, {0, 0}}
 	for _, key := range []string{byShipment, "message-id"} {
 		for _, records := range []string{"embedded", "separate"} {
-			for _, tt := range []struct{ overlap, wait time.Duration }{{time.Hour, 0}, {time.Minute, 2 * time.Minute}, {}} {
+			for _, tt := range timings {
 				t.Run(fmt.Sprint(key, " ", records, " ", tt), func(t *testing.T) {
 					t.Parallel()
 					p := subscriber()

@@ -54,7 +54,7 @@ func (c *checker) checkDeadlines() {
 			bound += retrySpread // a replica without claims retries until one with claims takes over
 		}
 		if c.claims { // a copy waits for the holder of the claim
-			for _, other := range c.copiesOf(t) {
+			for _, other := range slices.Concat(c.copiesOf(t), c.otherShipments(t)) {
 				if other.number != t.number && (other.settledAt < t.settledAt || !c.healthy(other)) {
 					ready = max(ready, other.settledAt)
 					bound += claimLease

@@ -42,7 +42,7 @@ func (c *checker) failsOn(s state, t trace) bool {
 
 	switch t.outcome {
 	case unapplied: // also if the handler ignores it, which leaves the decision to the operator
-		return !want.commits && !duplicate || want.refusable
+		return !want.commits && !duplicate || want.refusable || c.orderTaken(s, t)
 	case invalidEffects:
 		return want.refusable
 	case handlerError, handlerPanic: // the handler may run before a conflict shows
@@ -126,7 +126,7 @@ func (c *checker) checkConflicts() {
 		}
 		taken := func(s state) bool {
 			_, seen := s.inbox[t.identity()]
-			return seen || slices.ContainsFunc(c.claimsAt(t, s.since), binds)
+			return seen || c.orderTaken(s, t) || slices.ContainsFunc(c.claimsAt(t, s.since), binds)
 		}
 
 		if t.outcome == contentConflict && !slices.ContainsFunc(c.statesOf(t), taken) {

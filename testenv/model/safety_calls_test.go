@@ -104,7 +104,7 @@ func (o *oracle) checkIdempotencyKeys() {
 		if used && last.Note != e.Note && (o.migration == noMigration || !o.forgottenBetween(t, last.Seq, e.Seq)) {
 			o.violations.add("idempotency key changed", "%v: %s, then %s", call, last.Note, e.Note)
 		}
-		if other, used := effects[e.Note]; used && other != call {
+		if other, used := effects[e.Note]; used && other != call && !o.beganAsOrder(t, e.Seq) {
 			o.violations.add("idempotency key shared", "%v and %v both use %s", other, call, e.Note)
 		}
 		keys[call] = e

@@ -34,9 +34,12 @@ func (o *oracle) replayRecords(e history.Event, s *state) {
 			o.versions = append(o.versions, version{e, *o.records[at]})
 
 			delete(s.claimed, m.identity())
+			if old != nil { // perhaps another shipment of the order
+				delete(s.claimed, old.author.identity())
+			}
 			for _, r := range o.records { // after a migration, a key can have two
-				if r.held() && r.author.identity() == m.identity() {
-					s.claimed[m.identity()] = r.author.content
+				if r.held() && (r.author.identity() == m.identity() || sharesOrder(r.author, m)) {
+					s.claimed[r.author.identity()] = r.author.content
 				}
 			}
 		case old != nil:

@@ -92,7 +92,7 @@ func (o *oracle) explains(s state, t trace) bool {
 	if want.outcome == contentConflict && t.outcome != contentConflict && o.releasedAfter(s, t) {
 		want = unseen
 	}
-	if !want.commits && want.outcome == t.outcome {
+	if !want.commits && want.outcome == t.outcome || t.outcome == contentConflict && o.orderTaken(s, t) {
 		return true
 	}
 

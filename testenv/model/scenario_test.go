@@ -196,6 +196,7 @@ func generate(seed uint64) *scenario {
 	d.applyStall(s)
 	d.applyStoppedSessions(s)
 	d.applyLongOutage(s)
+	d.applyFinerKey(s)
 	d.applyShortOverlap(s)
 	d.applyLifetimes(s)
 	d.applyRush(s)

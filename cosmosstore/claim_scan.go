@@ -2,6 +2,7 @@ package cosmosstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"strings"
@@ -14,10 +15,11 @@ import (
 )
 
 const (
-	// claimQuery has no ORDER BY or TOP, which the gateway does not serve across partitions. Unless
-	// claimIndexPaths are indexed, it reads every separate inbox record.
-	claimQuery = "SELECT * FROM c WHERE c.type = '" + storable.TypeInboxRecord + "' AND c.request.state = '" +
-		stateClaimed + "' AND NOT IS_DEFINED(c.request.claim.released)"
+	// inboxQuery has no ORDER BY or TOP, which the gateway does not serve across partitions.
+	inboxQuery = "SELECT * FROM c WHERE c.type = '" + storable.TypeInboxRecord + "'"
+	// Unless claimIndexPaths are indexed, claimQuery reads every separate inbox record.
+	claimQuery = inboxQuery + " AND c.request.state = '" + stateClaimed +
+		"' AND NOT IS_DEFINED(c.request.claim.released)"
 
 	claimPageSize = 200
 	// The gateway may need a request per physical partition. The charge keeps a scan without an
@@ -31,37 +33,54 @@ const (
 // query items. It ends with an error after 100 requests or 2,000 request units.
 func (s *Store) ScanClaims(ctx context.Context) iter.Seq2[worker.Record, error] {
 	return func(yield func(worker.Record, error) bool) {
-		scan := claimScan{store: s}
-		for more := true; more; more = scan.token != nil {
-			claims, err := scan.next(ctx)
-			if err != nil {
-				yield(worker.Record{}, err)
-				return
-			}
-
-			for _, claim := range claims {
-				if !yield(claim, nil) {
-					return
-				}
-			}
+		scan := recordScan{
+			store:     s,
+			query:     claimQuery,
+			wanted:    func(r worker.Record) bool { return r.Claim != nil && r.Unknown == "" },
+			maxCharge: maxClaimCharge,
+			stopped:   errors.New("cosmosstore: claims may be missing"),
+			paths:     claimIndexPaths,
 		}
+		scan.run(ctx, yield)
 	}
 }
 
-// A claimScan is one pass over a container's claims.
-type claimScan struct {
-	store    *Store
+// A recordScan is one pass over some of a container's separate inbox records.
+type recordScan struct {
+	store     *Store
+	query     string
+	wanted    func(worker.Record) bool
+	maxCharge float32
+	// stopped is wrapped by the error for reaching a limit, which advises to index paths.
+	stopped error
+	paths   []string
+
 	token    *string
 	requests int
 	charge   float32
 }
 
+func (s *recordScan) run(ctx context.Context, yield func(worker.Record, error) bool) {
+	for more := true; more; more = s.token != nil {
+		records, err := s.next(ctx)
+		if err != nil {
+			yield(worker.Record{}, err)
+			return
+		}
+
+		for _, r := range records {
+			if !yield(r, nil) {
+				return
+			}
+		}
+	}
+}
+
 // next reads one page, which may be empty.
-func (s *claimScan) next(ctx context.Context) ([]worker.Record, error) {
-	if s.requests == maxClaimRequests || s.charge >= maxClaimCharge {
-		return nil, fmt.Errorf("cosmosstore: the search for claims was stopped after %d requests and %.0f request "+
-			"units. Include %s in the container's indexing policy", s.requests, s.charge,
-			strings.Join(claimIndexPaths, " and "))
+func (s *recordScan) next(ctx context.Context) ([]worker.Record, error) {
+	if s.requests == maxClaimRequests || s.charge >= s.maxCharge {
+		return nil, fmt.Errorf("%w: the search was stopped after %d requests and %.0f request units. Include %s in "+
+			"the container's indexing policy", s.stopped, s.requests, s.charge, strings.Join(s.paths, " and "))
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
@@ -73,7 +92,7 @@ func (s *claimScan) next(ctx context.Context) ([]worker.Record, error) {
 	}
 
 	options := &azcosmos.QueryOptions{PageSizeHint: claimPageSize, ContinuationToken: s.token}
-	page, err := conn.container.NewQueryItemsPager(claimQuery, azcosmos.NewPartitionKey(), options).NextPage(ctx)
+	page, err := conn.container.NewQueryItemsPager(s.query, azcosmos.NewPartitionKey(), options).NextPage(ctx)
 	if err != nil {
 		return nil, s.store.failed(ctx, conn, resultOf(opQuery, nil, err))
 	}
@@ -81,19 +100,19 @@ func (s *claimScan) next(ctx context.Context) ([]worker.Record, error) {
 	s.requests++
 	s.charge += page.RequestCharge
 
-	var claims []worker.Record
+	var records []worker.Record
 	now := serviceTime(page.RawResponse.Header.Get("Date"))
 	for _, item := range page.Items {
 		d := valueOf[document](item)
 		r := d.record(now)
 
 		id, separate := strings.CutSuffix(r.DocumentID, identity.PartDocumentID("", storable.PartInboxRecord))
-		if separate && r.Claim != nil && r.Unknown == "" {
+		if separate && s.wanted(r) {
 			r.DocumentID = id
 			r.Partition = conn.layout.partitionOf(d)
-			claims = append(claims, r)
+			records = append(records, r)
 		}
 	}
 
-	return claims, nil
+	return records, nil
 }

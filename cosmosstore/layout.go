@@ -28,7 +28,9 @@ type layout struct {
 	inboxRecordTTL time.Duration
 	// typesKnown is true if the options name the types of all documents.
 	typesKnown bool
-	uniqueKeys []uniqueKey
+	// indexesSteps is true if the container indexes [stepIndexPaths].
+	indexesSteps bool
+	uniqueKeys   []uniqueKey
 	// placeholders caches the result of [layout.placeholderPaths].
 	placeholders [][]string
 }
@@ -68,6 +70,7 @@ func newLayout(p azcosmos.ContainerProperties, o Options) layout {
 		inboxRecords:   o.InboxRecords,
 		inboxRecordTTL: o.InboxRecordTTL,
 		typesKnown:     len(o.Types) > 0,
+		indexesSteps:   indexesEach(p.IndexingPolicy, stepIndexPaths),
 	}
 
 	for _, path := range p.PartitionKeyDefinition.Paths {

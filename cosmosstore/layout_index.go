@@ -12,6 +12,7 @@ var (
 	outboxIndexPaths = []string{"/outbox/unsent/?"}
 	recordIndexPaths = []string{"/type/?", "/request/hash/?"}
 	claimIndexPaths  = []string{"/request/state/?", "/request/claim/released/?"}
+	stepIndexPaths   = []string{"/request/steps/[]/name/?", "/request/steps/[]/result/?"}
 )
 
 // bodyIndexPath is where [Options.KeepBodies] puts a body.
@@ -35,7 +36,9 @@ func indexNeeds(o Options) []indexNeed {
 			indexNeed{recordIndexPaths, "inbox records, so a handler's query may read all those of its partition"})
 	}
 	if o.Claims {
-		needs = append(needs, indexNeed{claimIndexPaths, "claims, so listing them reads every inbox record"})
+		needs = append(needs,
+			indexNeed{claimIndexPaths, "claims, so listing them reads every inbox record"},
+			indexNeed{stepIndexPaths, "steps, so claims list may miss a commit with a call in doubt"})
 	}
 
 	return needs
@@ -82,6 +85,11 @@ func indexFindings(p azcosmos.ContainerProperties, o Options) []Finding {
 	}
 
 	return nil
+}
+
+// indexesEach reports whether a policy indexes each path. The default policy does.
+func indexesEach(ip *azcosmos.IndexingPolicy, paths []string) bool {
+	return ip == nil || !slices.ContainsFunc(paths, func(path string) bool { return !indexes(*ip, path) })
 }
 
 // indexes applies the Cosmos DB rule that the most specific matching path wins.

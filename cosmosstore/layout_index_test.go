@@ -50,9 +50,10 @@ func TestIndexFindings_NameMissingPaths(t *testing.T) {
 		"excludedPaths":[{"path":"/*"}]}`), &p.IndexingPolicy))
 
 	found := indexFindings(p, Options{InboxRecords: true, Claims: true})
-	require.Len(t, found, 2)
+	require.Len(t, found, 3)
 	require.Contains(t, found[0].Fix, "Include /request/hash/? in")
 	require.Contains(t, found[1].Fix, "Include /request/state/? in")
+	require.Contains(t, found[2].Fix, "Include /request/steps/[]/name/? and /request/steps/[]/result/? in")
 }
 
 func TestIndexFindings_AcceptDeployedPolicy(t *testing.T) {
@@ -77,6 +78,6 @@ func TestDeployedPolicy_IndexesOnlyQueriedMembers(t *testing.T) {
 		}
 	}
 
-	require.ElementsMatch(t, append([]string{"/request/hash/?"}, claimIndexPaths...), indexed,
+	require.ElementsMatch(t, append([]string{"/request/hash/?", "/request/steps/?"}, claimIndexPaths...), indexed,
 		"exclude the member in infra/modules/container.bicep, and run scripts/infra-check.sh update")
 }

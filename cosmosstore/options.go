@@ -64,6 +64,7 @@ type Options struct {
 	// claims, require it.
 	InboxRecords bool
 	// InboxRecordTTL removes an inbox record after this time, in whole seconds. Defaults to never.
+	// For a record with a step in doubt, the time begins when an operator resolves the last one.
 	InboxRecordTTL time.Duration
 	// KeepBodies stores each message's body in its separate inbox record, so that a conflict can be
 	// shown as a difference. A body is left out if it exceeds 256 KiB, or if the commit would not fit

@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
+	"github.com/orderworker/orderworker/internal/indoubt"
 	"github.com/orderworker/orderworker/internal/partitionkey"
 	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
@@ -188,6 +189,9 @@ func (l layout) createRecord(c worker.Commit, state string, now time.Time) plann
 
 	// A claim may be the only trace of an external call, and a retry continues its numbering.
 	if state == stateClaimed && (!c.Claim.Released || !c.Claim.Final) {
+		d.TTL = 0
+	}
+	if indoubt.Any(c.Steps) { // it is listed until an operator resolves it
 		d.TTL = 0
 	}
 

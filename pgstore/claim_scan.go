@@ -23,10 +23,18 @@ const (
 // released, oldest first and without Content. It ends with an error after 10,000. It needs schema
 // version 3.
 func (s *Store) ScanClaims(ctx context.Context) iter.Seq2[worker.Record, error] {
+	isClaim := func(r worker.Record) bool { return r.Claim != nil }
+	return yieldRecords(func() ([]worker.Record, error) { return s.readClaims(ctx) }, isClaim)
+}
+
+// yieldRecords yields the wanted ones of the records that read returns, and then its error.
+func yieldRecords(
+	read func() ([]worker.Record, error), wanted func(worker.Record) bool,
+) iter.Seq2[worker.Record, error] {
 	return func(yield func(worker.Record, error) bool) {
-		claims, err := s.readClaims(ctx)
-		for _, claim := range claims {
-			if !yield(claim, nil) {
+		records, err := read()
+		for _, r := range records {
+			if wanted(r) && !yield(r, nil) {
 				return
 			}
 		}
@@ -38,32 +46,13 @@ func (s *Store) ScanClaims(ctx context.Context) iter.Seq2[worker.Record, error] 
 
 // readClaims returns what it has read, also with an error.
 func (s *Store) readClaims(ctx context.Context) (claims []worker.Record, err error) {
-	var version, read int
+	var version int
 	err = s.call(ctx, func(c conn) error {
-		claims, read = nil, 0
-		if err := c.QueryRow(ctx, s.qualify(selectVersion)).Scan(&version); err != nil || version < claimsVersion {
-			return err
+		err := c.QueryRow(ctx, s.qualify(selectVersion)).Scan(&version)
+		if err == nil && version >= claimsVersion {
+			claims, err = s.readOldest(ctx, c, selectClaims)
 		}
-
-		rows, err := c.Query(ctx, s.qualify(selectClaims), maxClaims)
-		if err != nil {
-			return err
-		}
-		defer rows.Close()
-
-		for ; rows.Next(); read++ {
-			var at position
-			r, err := scanRecord("", listedRow{rows, &at})
-			if err != nil {
-				return err
-			}
-			if r.Claim != nil {
-				r.DocumentID = at.id
-				r.Partition = cmp.Or(r.Partition, at.id)
-				claims = append(claims, *r)
-			}
-		}
-		return rows.Err()
+		return err
 	})
 
 	switch {
@@ -71,8 +60,30 @@ func (s *Store) readClaims(ctx context.Context) (claims []worker.Record, err err
 	case version < claimsVersion:
 		err = &worker.MisconfiguredError{Fix: fixMigrate, Cause: fmt.Errorf(
 			"pgstore: schema %s has version %d, and listing claims needs %d", s.opts.Schema, version, claimsVersion)}
-	case read == maxClaims:
+	case len(claims) == maxClaims:
 		err = fmt.Errorf("pgstore: only the oldest %d claims were read", maxClaims)
 	}
 	return claims, err
+}
+
+// readOldest returns up to maxClaims records of a statement with [listColumns], also with an error.
+func (s *Store) readOldest(ctx context.Context, c conn, statement string) (records []worker.Record, err error) {
+	rows, err := c.Query(ctx, s.qualify(statement), maxClaims)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		var at position
+		r, err := scanRecord("", listedRow{rows, &at})
+		if err != nil {
+			return records, err
+		}
+
+		r.DocumentID = at.id
+		r.Partition = cmp.Or(r.Partition, at.id)
+		records = append(records, *r)
+	}
+	return records, rows.Err()
 }

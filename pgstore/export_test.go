@@ -1,3 +1,5 @@
 package pgstore
 
+const SelectInDoubt = selectInDoubt
+
 var EndsTransaction = endsTransaction

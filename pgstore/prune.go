@@ -18,13 +18,15 @@ const (
 )
 
 // pruneStatements each delete a batch of expired rows. Replicas skip each other's rows. An inbox
-// record stays while it has an outbox, whose messages a repeat would otherwise commit again.
+// record stays while it has an outbox, whose messages a repeat would otherwise commit again, and
+// while a step is in doubt, so that it is listed until an operator resolves it.
 var pruneStatements = []string{
 	`DELETE FROM {schema}.outbox WHERE id = ANY (ARRAY(
 		SELECT id FROM {schema}.outbox WHERE expires_at < now() ORDER BY expires_at LIMIT $1 FOR UPDATE SKIP LOCKED))`,
 	`DELETE FROM {schema}.inbox WHERE id = ANY (ARRAY(
 		SELECT id FROM {schema}.inbox
 		WHERE expires_at < now() AND NOT EXISTS (SELECT FROM {schema}.outbox WHERE outbox.id = inbox.id)
+			AND NOT ` + rowInDoubt + `
 		ORDER BY expires_at LIMIT $1 FOR UPDATE SKIP LOCKED))`,
 	`DELETE FROM {schema}.archive WHERE id = ANY (ARRAY(
 		SELECT id FROM {schema}.archive WHERE expires_at < now() ORDER BY expires_at LIMIT $1 FOR UPDATE SKIP LOCKED))`,

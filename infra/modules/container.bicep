@@ -12,8 +12,9 @@ var indexedPaths = [
   '/request/*'
 ]
 
-// This leaves hash, by which queries skip records, and state and claim/released, which only claims
-// and stale records have. Excluding a path costs nothing.
+// This leaves hash, by which queries skip records, state and claim/released, which only claims
+// and stale records have, and the steps of a commit, by which claims list finds a call in doubt.
+// Excluding a path costs nothing.
 var unindexedRecordMembers = [
   'attempt'
   'body'
@@ -49,7 +50,6 @@ var unindexedRecordMembers = [
   'route'
   'sequenceNumber'
   'sessionId'
-  'steps'
   'version'
 ]
 

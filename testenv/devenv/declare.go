@@ -129,8 +129,8 @@ func (o serveOptions) declaredContainers() ([]container, error) {
 // indexingPolicy indexes only the paths that the store queries. Without them, check would give
 // warnings that no devenv flag can fix.
 const indexingPolicy = `{"indexingMode":"consistent","automatic":true,"includedPaths":[{"path":"/outbox/unsent/?"},` +
-	`{"path":"/type/?"},{"path":"/request/hash/?"},{"path":"/request/state/?"},{"path":"/request/claim/released/?"}],` +
-	`"excludedPaths":[{"path":"/*"}]}`
+	`{"path":"/type/?"},{"path":"/request/hash/?"},{"path":"/request/state/?"},{"path":"/request/claim/released/?"},` +
+	`{"path":"/request/steps/[]/name/?"},{"path":"/request/steps/[]/result/?"}],"excludedPaths":[{"path":"/*"}]}`
 
 // parseContainer parses DATABASE/NAME[:PATH,...][:ttl=TTL][:unique=PATH,...]...
 func parseContainer(declaration string) (c container, err error) {

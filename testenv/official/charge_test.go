@@ -83,6 +83,7 @@ func addRecords(t *testing.T, store *cosmosstore.Store, from, to int) {
 		write := store.Commit
 		c := newCommit(t, "busy", fmt.Sprint("m", i))
 		c.Changes = []worker.Change{worker.Upsert("customer", []byte(`{}`))}
+		c.Steps = []worker.Step{{Name: "charge", Result: fmt.Append(nil, i)}}
 		if i%10 == 0 {
 			write = store.Claim
 			c.Claim = &worker.ClaimRecord{Number: 1, Released: true}
@@ -118,6 +119,7 @@ func storeQueries(t *testing.T, store *cosmosstore.Store) []storeQuery {
 	unsent := newCommit(t, "quiet", "unsent")
 	unsent.Documents = []worker.Document{{Type: "order", Content: []byte(`{}`)}}
 	unsent.Messages = []worker.Sending{{Name: "receipt", To: outQueue, MessageID: "r1", Line: []byte(`{"body":{}}`)}}
+	unsent.Steps = []worker.Step{{Name: "charge", Result: []byte("1")}, {Name: "mail"}}
 	for _, c := range []worker.Commit{invoice, unsent} {
 		_, err := store.Commit(t.Context(), c)
 		require.NoError(t, err)
@@ -144,6 +146,9 @@ func storeQueries(t *testing.T, store *cosmosstore.Store) []storeQuery {
 		}},
 		{"unsent outboxes", 1, func(ctx context.Context) (int, error) { return count(store.ScanOutboxes(ctx)) }},
 		{"unfinished claims", 1, func(ctx context.Context) (int, error) { return count(store.ScanClaims(ctx)) }},
+		{"commits in doubt", 1, func(ctx context.Context) (int, error) {
+			return count(store.CommitsInDoubt().Scan(ctx))
+		}},
 		{"a page of a partition's records", 10, func(ctx context.Context) (int, error) {
 			page, err := store.ListRecords(ctx, worker.RecordQuery{Partition: "busy", Limit: 10})
 			return len(page.Records), err

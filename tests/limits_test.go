@@ -79,6 +79,7 @@ var limits = []struct{ item, constants string }{
 	{"Newest actions of operators searched for a partition's discarded messages", "maxHistoryActions"},
 	{"`claims list` in Cosmos DB", "maxClaimRequests, maxClaimCharge"},
 	{"`claims list` in PostgreSQL", "maxClaims"},
+	{"Search for commits with a call in doubt", "maxUnindexedCharge, maxUnindexedRows"},
 
 	{"Reason for an action", "MaxWhy"},
 	{"Earlier dead letters locked to reach one", "DefaultLockLimit"},

@@ -231,6 +231,7 @@ func (r *reviewClients) claims() pending.Claims {
 	c := pending.Claims{
 		Log:       r.Log(),
 		Store:     r.store,
+		Commits:   r.store.CommitsInDoubt(),
 		Apply:     r.pipeline.ResolveClaim,
 		End:       r.pipeline.CloseClaim,
 		Partition: r.config.Worker.Admission.Partition.ParseValue,

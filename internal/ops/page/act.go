@@ -115,7 +115,13 @@ func choiceOf(r *http.Request) review.Choice {
 }
 
 // commandOf reads the fields that the forms of all actions share.
-func commandOf(r *http.Request, action journal.Action) (c review.Command, err error) {
+func commandOf(r *http.Request, action journal.Action) (review.Command, error) {
+	return commandAbout(r, action, nil)
+}
+
+// commandAbout is [commandOf] for a form about a claim, which may be nil. The form for a committed
+// key needs neither an attempt nor an outcome.
+func commandAbout(r *http.Request, action journal.Action, claim *pending.Claim) (c review.Command, err error) {
 	user, _ := userOf(r)
 	c = review.Command{
 		Action:   action,
@@ -131,6 +137,9 @@ func commandOf(r *http.Request, action journal.Action) (c review.Command, err er
 
 	if action == journal.Resolve {
 		outcome := strings.TrimSpace(r.PostForm.Get("outcome"))
+		if claim != nil {
+			outcome = claim.DefaultOutcome(r.PostForm.Get("found"), outcome)
+		}
 		c.Choice.Resolution, err = pending.ParseResolution(r.PostForm.Get("found"), outcome)
 		c.Choice.Resolution.Step = r.PostForm.Get("step")
 	} else {
@@ -142,7 +151,8 @@ func commandOf(r *http.Request, action journal.Action) (c review.Command, err er
 
 	if action == journal.Resolve {
 		attempt, err := strconv.Atoi(r.PostForm.Get("attempt"))
-		if err != nil || attempt < 1 {
+		committed := claim != nil && claim.Claim == nil
+		if !committed && (err != nil || attempt < 1) {
 			return c, badRequest("The form does not name the attempt. Go back and reload the page.")
 		}
 		c.Choice.Resolution.Attempt = attempt

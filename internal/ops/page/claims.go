@@ -128,16 +128,16 @@ func (s *sourcePages) closeClaim(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *sourcePages) actOnClaim(w http.ResponseWriter, r *http.Request, act claimAction) error {
-	by, err := commandOf(r, journal.Resolve)
-	if err != nil {
-		return err
-	}
-
 	ctx, cancel := s.actionContext()
 	defer cancel()
 
-	var next string
 	claim, err := s.Claims.Find(ctx, claimQueryOf(r))
+	by, invalid := commandAbout(r, journal.Resolve, &claim)
+	if invalid != nil {
+		return invalid
+	}
+
+	var next string
 	if err == nil {
 		next, err = act(ctx, claim, by.Choice.Resolution, by.Author())
 	}

@@ -34,6 +34,8 @@ func functions() template.FuncMap {
 		"states":            review.States,
 		"stateOf":           review.StateOf,
 		"checkAdvice":       func() string { return pending.CheckAdvice },
+		"commitAdvice":      func() string { return pending.CommitAdvice },
+		"rejectionAdvice":   func() string { return pending.RejectionAdvice },
 		"noProof":           func() string { return pending.NoProof },
 		"notFoundAdvice":    func() string { return timeline.NotFoundAdvice },
 		"traceless":         func() string { return timeline.Traceless },

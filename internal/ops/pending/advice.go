@@ -23,6 +23,14 @@ const (
 		"because a call that you record as not done is made again."
 )
 
+// CommitAdvice is for a commit with a call in doubt.
+const CommitAdvice = "A committed key stays committed: a finding only ends its listing, and the handler does not run " +
+	"again. Any compensation, such as a refund, is yours to make, as is a call that is still needed."
+
+// RejectionAdvice is for the developer of a handler whose requests are listed as unfinished.
+const RejectionAdvice = "For the developer: if a step's result is a decline, or the handler has reversed the call, " +
+	"commit that answer with workerhttp.Respond instead of rejecting the request. It is then not listed."
+
 // CallInDoubt says which call of the claim is in doubt, when it was made and for which partition. It
 // is untrusted text.
 func (c Claim) CallInDoubt() string {
@@ -32,9 +40,9 @@ func (c Claim) CallInDoubt() string {
 	if c.Partition != "" && c.Partition != c.DocumentID {
 		call += " for partition " + c.Partition
 	}
-	if c.Claim != nil && !c.Claim.Since.IsZero() {
+	if !c.Since().IsZero() {
 		// The claim has the time of its last write, which may be long after the call began.
-		call += ", around or before " + textfmt.Time(c.Claim.Since) + ","
+		call += ", around or before " + textfmt.Time(c.Since()) + ","
 	}
 	return call + " may or may not have succeeded."
 }
@@ -56,6 +64,10 @@ func NameSteps(names []string) string {
 func (c Claim) KeysInDoubt() (keys []string) {
 	const limit = "The other system knows it only if the handler sends it."
 
+	if c.mayHaveMoved {
+		return nil
+	}
+
 	steps := c.PendingSteps()
 	if len(steps) == 0 {
 		return []string{c.keyForms("NAME") + ", where NAME is the handler's name for the call. " + limit}
@@ -70,7 +82,12 @@ func (c Claim) KeysInDoubt() (keys []string) {
 // keyForms adds the unscoped form of a key if that differs, since the handler may send either.
 func (c Claim) keyForms(name string) string {
 	scoped := c.IdempotencyKey(name)
-	unscoped := identity.PartDocumentID(cmp.Or(c.Claim.Origin.DocumentID, c.Key.DocumentID()), name)
+	id := c.Key.DocumentID()
+	if c.Claim != nil {
+		id = cmp.Or(c.Claim.Origin.DocumentID, id)
+	}
+
+	unscoped := identity.PartDocumentID(id, name)
 	if scoped == unscoped {
 		return scoped
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/indoubt"
 	"github.com/orderworker/orderworker/internal/keytext"
 	"github.com/orderworker/orderworker/internal/ops/source"
 	"github.com/orderworker/orderworker/internal/textfmt"
@@ -18,6 +19,10 @@ type Claim struct {
 	worker.Record
 
 	Key identity.Key
+
+	// mayHaveMoved is true for a commit whose claim a migration may have moved. Only the claim knew
+	// the location that its idempotency keys were made from.
+	mayHaveMoved bool
 }
 
 // ClaimOf returns an inbox record as a claim.
@@ -37,8 +42,27 @@ func (c Claim) Caller() string {
 	return ""
 }
 
-// Resolvable reports whether the claim has ended with a call in doubt.
-func (c Claim) Resolvable() bool { return c.InDoubt() && c.Claim.Over }
+// Resolvable reports whether the claim has ended with a call in doubt, with or without a commit.
+func (c Claim) Resolvable() bool { return c.InDoubt() && c.Claim.Over || c.CommittedInDoubt() }
+
+// CommittedInDoubt reports whether the handler has committed although a step has no result.
+func (c Claim) CommittedInDoubt() bool { return indoubt.Is(c.Record) }
+
+// Since returns the time of the commit, or else of the claim's last write.
+func (c Claim) Since() time.Time {
+	if c.Claim == nil {
+		return c.CommittedAt
+	}
+	return c.Claim.Since
+}
+
+// AttemptNumber returns the number of the claim, or zero after the commit.
+func (c Claim) AttemptNumber() int {
+	if c.Claim == nil {
+		return 0
+	}
+	return c.Claim.Number
+}
 
 // PendingSteps returns the names of the steps in doubt.
 func (c Claim) PendingSteps() (names []string) {
@@ -84,6 +108,11 @@ func (c Claim) Unfinished() bool {
 	}
 }
 
+// FailedRequest reports whether a request has failed finally, so that [RejectionAdvice] applies.
+func (c Claim) FailedRequest() bool {
+	return c.Unfinished() && c.Caller() != "" && c.Awaiting() == worker.AwaitingOperator
+}
+
 // Abandonable reports whether the claim can be given up without hiding a call from operators: the
 // handler has answered its steps, or its message is on the broker or was discarded.
 func (c Claim) Abandonable() bool {
@@ -110,7 +139,7 @@ func (c Claim) Standing() string {
 	case len(c.Steps) == 0:
 		return "It made no call."
 	case awaiting == worker.AwaitingOperator:
-		return "It failed after its calls were made."
+		return "It failed after its calls were made, or the handler rejected it."
 	case awaiting == worker.AwaitingClosure:
 		return "Its dead letter was discarded after its calls were made."
 	case awaiting == worker.AwaitingNothing:
@@ -123,8 +152,13 @@ func (c Claim) Standing() string {
 	return "Its calls were made, and a retry may still continue it."
 }
 
-// IdempotencyKey returns what the handler got from ScopedIdempotencyKey for a name.
+// IdempotencyKey returns what the handler got from ScopedIdempotencyKey for a name, or "" if that
+// is not known.
 func (c Claim) IdempotencyKey(name string) string {
+	if c.mayHaveMoved {
+		return ""
+	}
+
 	m := worker.Message{Key: c.Key, DocumentID: c.DocumentID, Partition: c.Partition}
 	if c.Claim != nil {
 		m.Claim.Origin = c.Claim.Origin
@@ -135,13 +169,17 @@ func (c Claim) IdempotencyKey(name string) string {
 // Command returns the command for the claim's first call in doubt, or else the one that closes
 // it. It fits no later attempt.
 func (c Claim) Command(s source.Settings) string {
-	flags := fmt.Sprintf("--attempt=%d", c.Claim.Number)
-	if step := c.PendingStep(); step != "" {
-		flags += " --step=" + textfmt.ShellWord(step)
+	var words []string
+	if c.Claim != nil {
+		words = append(words, fmt.Sprintf("--attempt=%d", c.Claim.Number))
+	}
+	if steps := c.PendingSteps(); len(steps) > 0 {
+		words = append(words, "--step="+textfmt.ShellWord(steps[0]))
 	}
 	if c.Partition != c.DocumentID && !s.Unpartitioned {
-		flags += " --partition-value=" + textfmt.ShellWord(c.Partition)
+		words = append(words, "--partition-value="+textfmt.ShellWord(c.Partition))
 	}
+	flags := strings.Join(words, " ")
 
 	command, finding := "claims resolve", "--as FINDING --reason REASON"
 	if c.Closable() {

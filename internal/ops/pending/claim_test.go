@@ -1,6 +1,7 @@
 package pending_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -50,4 +51,34 @@ func TestClaim_IsUnfinishedWhileRetriesKeepFailing(t *testing.T) {
 	claim.Claim = &worker.ClaimRecord{Awaiting: worker.AwaitingCaller, Since: time.Now(), Over: true}
 	claim.Claim.WaitingSince = time.Now().Add(-time.Hour)
 	require.True(t, claim.Unfinished())
+}
+
+// committedStore has one record.
+type committedStore struct {
+	source.Store
+
+	record worker.Record
+}
+
+func (s committedStore) Find(context.Context, string, string) (worker.Record, error) {
+	return s.record, nil
+}
+
+func TestClaim_NamesNoIdempotencyKeyThatAMigrationMayHaveChanged(t *testing.T) {
+	t.Parallel()
+	enqueued := time.Now()
+	claims := pending.Claims{Store: committedStore{record: worker.Record{
+		DocumentID: "m", Key: identity.Text("m").String(), EnqueuedAt: enqueued, Steps: []worker.Step{{Name: "charge"}},
+	}}}
+
+	before, after := enqueued.Add(-time.Hour), enqueued.Add(time.Hour)
+	for until, known := range map[time.Time]bool{{}: true, before: true, after: false} {
+		claims.Log.Settings.OverlapUntil = until
+		claim, err := claims.Find(t.Context(), pending.ClaimQuery{Value: "m"})
+		require.NoError(t, err)
+
+		require.True(t, claim.Resolvable())
+		require.Equal(t, known, claim.IdempotencyKey("charge") != "")
+		require.Equal(t, known, len(claim.KeysInDoubt()) > 0)
+	}
 }

@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/orderworker/orderworker/internal/indoubt"
 	"github.com/orderworker/orderworker/internal/keytext"
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	"github.com/orderworker/orderworker/internal/ops/source"
@@ -32,6 +34,8 @@ type Claims struct {
 	// Log has the source's settings, and journals the actions.
 	Log   journal.Log
 	Store source.Store
+	// Commits, if set, has the store's committed keys with a call in doubt.
+	Commits indoubt.Store
 	// Apply stores a finding, as [worker.Pipeline.ResolveClaim] does.
 	Apply func(ctx context.Context, claim worker.Record, step string, done bool, outcome []byte) error
 	// End closes a claim, as [worker.Pipeline.CloseClaim] does.
@@ -42,8 +46,8 @@ type Claims struct {
 	FormerConsumers []string
 }
 
-// List returns the limit oldest claims that are in doubt or unfinished. With an error, the result is
-// incomplete.
+// List returns the limit oldest claims that are in doubt or unfinished, followed by commits with a
+// call in doubt as far as the limit allows. With an error, the result is incomplete.
 func (c Claims) List(ctx context.Context, limit int) ([]Claim, error) {
 	return c.list(ctx, limit, func(claim Claim) bool { return claim.Resolvable() || claim.Unfinished() })
 }
@@ -60,9 +64,7 @@ func (c Claims) list(ctx context.Context, limit int, wanted func(Claim) bool) ([
 			return
 		}
 
-		i, _ := slices.BinarySearchFunc(oldest, claim, func(a, b Claim) int {
-			return cmp.Or(a.Claim.Since.Compare(b.Claim.Since), cmp.Compare(a.DocumentID, b.DocumentID))
-		})
+		i, _ := slices.BinarySearchFunc(oldest, claim, byUrgency)
 		oldest = slices.Insert(oldest, i, claim)
 		oldest = oldest[:min(len(oldest), limit)]
 	})
@@ -70,20 +72,44 @@ func (c Claims) list(ctx context.Context, limit int, wanted func(Claim) bool) ([
 	return oldest, err
 }
 
-// scan visits the claims of this source. Others may share its store.
+// byUrgency puts commits last, so that a run of lost emails cannot hide a request that is stuck.
+func byUrgency(a, b Claim) int {
+	switch {
+	case a.Claim != nil && b.Claim == nil:
+		return -1
+	case a.Claim == nil && b.Claim != nil:
+		return 1
+	}
+	return cmp.Or(a.Since().Compare(b.Since()), cmp.Compare(a.DocumentID, b.DocumentID))
+}
+
+// scan visits the claims of this source, and then its commits in doubt. Others may share its store.
 func (c Claims) scan(ctx context.Context, visit func(Claim)) error {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 
-	for r, err := range c.Store.ScanClaims(ctx) {
-		if err != nil {
-			return err
-		}
-		if claim := ClaimOf(r); c.owns(claim) {
-			visit(claim)
+	scans := []iter.Seq2[worker.Record, error]{c.Store.ScanClaims(ctx)}
+	if c.Commits != nil {
+		scans = append(scans, c.Commits.Scan(ctx))
+	}
+
+	for _, records := range scans {
+		for r, err := range records {
+			if err != nil {
+				return err
+			}
+			if claim := c.claimOf(r); c.owns(claim) {
+				visit(claim)
+			}
 		}
 	}
 	return nil
+}
+
+func (c Claims) claimOf(r worker.Record) Claim {
+	claim := ClaimOf(r)
+	claim.mayHaveMoved = r.Claim == nil && r.EnqueuedAt.Before(c.Log.Settings.OverlapUntil)
+	return claim
 }
 
 func (c Claims) consumers() []string {
@@ -128,7 +154,7 @@ func (c Claims) Find(ctx context.Context, q ClaimQuery) (Claim, error) {
 		if c.Log.Settings.Unpartitioned && at.Partition != "" && r.Partition != at.Partition {
 			continue // such a store finds the key in whichever partition
 		}
-		if claim := ClaimOf(r); err == nil && r.Key != "" && c.owns(claim) {
+		if claim := c.claimOf(r); err == nil && r.Key != "" && c.owns(claim) {
 			return claim, nil
 		}
 	}
@@ -181,13 +207,14 @@ func (c Claims) documentIDs(q ClaimQuery) (ids []string) {
 // search finds the partition of a claim. After an incomplete scan, another might have the key too.
 func (c Claims) search(ctx context.Context, ids []string) (places []source.Location, err error) {
 	err = c.scan(ctx, func(claim Claim) {
-		if slices.Contains(ids, claim.DocumentID) {
-			places = append(places, source.Location{Partition: claim.Partition, DocumentID: claim.DocumentID})
+		at := source.Location{Partition: claim.Partition, DocumentID: claim.DocumentID}
+		if slices.Contains(ids, claim.DocumentID) && !slices.Contains(places, at) { // it may commit meanwhile
+			places = append(places, at)
 		}
 	})
 
 	switch {
-	case err != nil:
+	case err != nil && !errors.Is(err, indoubt.ErrUnindexed):
 		return nil, fmt.Errorf("give the partition, because it could not be found: %w", err)
 	case len(places) > 1:
 		return nil, ErrAmbiguousClaim
@@ -204,6 +231,10 @@ func (c Claims) Resolve(ctx context.Context, claim Claim, found Resolution, by j
 	e := c.entry(claim, by)
 	if err := c.check(ctx, claim, found, e.Partition); err != nil {
 		return "", err
+	}
+
+	if claim.CommittedInDoubt() {
+		return c.resolveCommit(ctx, claim, found, e)
 	}
 
 	e.Step = cmp.Or(found.Step, claim.PendingStep())
@@ -244,10 +275,15 @@ func (c Claims) check(ctx context.Context, claim Claim, found Resolution, partit
 	if !claim.Resolvable() { // the pipeline says why
 		return nil
 	}
+	if claim.Claim == nil && found.Attempt != 0 {
+		return reason.Refuse(reason.ClaimExpired, "The key has been committed with a call in doubt, which may have "+
+			"been made after you checked attempt %d. Check again, and then repeat the finding without --attempt.",
+			found.Attempt)
+	}
 
 	doubt := Doubt{
 		At:      source.Location{Partition: partition, DocumentID: claim.DocumentID},
-		Attempt: claim.Claim.Number,
+		Attempt: claim.AttemptNumber(),
 		Steps:   claim.PendingSteps(),
 		Manual:  c.Log.Settings.ManualClaims && claim.Caller() == "", // a request's handler is not known
 	}
@@ -266,7 +302,7 @@ func explainFinding(err error) error {
 	if _, refused := errors.AsType[*reason.Refusal](err); refused {
 		return err
 	}
-	if _, moved := errors.AsType[*worker.StateMovedError](err); moved {
+	if _, moved := errors.AsType[*worker.StateMovedError](err); moved || errors.Is(err, indoubt.ErrChanged) {
 		return reason.Refuse(reason.ClaimExpired,
 			"A retry or another operator has just changed the claim. Look at it again before you repeat the finding.")
 	}
@@ -306,6 +342,10 @@ func (c Claims) Close(
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 
+	if claim.CommittedInDoubt() {
+		return "", reason.Refuse(reason.InvalidEffects,
+			"The key is committed, with a call in doubt. Resolve that instead (claims resolve). Nothing was changed.")
+	}
 	if claim.Closable() && found.Attempt != 0 && found.Attempt != claim.Claim.Number {
 		return "", reason.Refuse(reason.ClaimExpired, "The latest attempt is %d, not %d, and it may have made further "+
 			"calls. Look at the claim again.", claim.Claim.Number, found.Attempt)

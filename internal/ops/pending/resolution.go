@@ -20,6 +20,15 @@ type Resolution struct {
 	Outcome []byte
 }
 
+// DefaultOutcome returns the outcome to parse for a finding about c. After the commit no handler
+// waits for the call's result, so "done" needs none.
+func (c Claim) DefaultOutcome(as, outcome string) string {
+	if c.Claim == nil && as == "done" && strings.TrimSpace(outcome) == "" {
+		return "null"
+	}
+	return outcome
+}
+
 // ParseResolution parses "done" with an outcome, or "not-done" without one.
 func ParseResolution(as, outcome string) (Resolution, error) {
 	r := Resolution{Done: as == "done", Outcome: []byte(outcome)}

@@ -34,7 +34,7 @@ func (r Remark) Words() string {
 }
 
 // remarkOn returns what a committed record says against itself. A call in doubt outranks the
-// outcome, because no claim is left to show it.
+// outcome, because it needs an operator.
 func remarkOn(r worker.Record) (Remark, string) {
 	remark, why := remarkOnOutcome(r)
 

@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/orderworker/orderworker/internal/erasable"
+	"github.com/orderworker/orderworker/internal/indoubt"
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	"github.com/orderworker/orderworker/internal/ops/source"
 	"github.com/orderworker/orderworker/worker"
@@ -66,6 +67,8 @@ type Store interface {
 	Journal() journal.Store
 	// Erasable returns the store's part of the erase command.
 	Erasable() erasable.Store
+	// CommitsInDoubt returns the store's part of the claims commands for committed keys.
+	CommitsInDoubt() indoubt.Store
 	// Inspect returns what is stored for a key. With [worker.ErrNotFound] only the cost is set.
 	Inspect(ctx context.Context, partition, documentID string) (Inspection, error)
 	// Check reports whether the store can be reached and is set up. It changes nothing.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/orderworker/orderworker/internal/indoubt"
 	"github.com/orderworker/orderworker/internal/ops/pending"
 	"github.com/orderworker/orderworker/internal/ops/review"
 	"github.com/orderworker/orderworker/internal/ops/source"
@@ -33,7 +34,8 @@ func NewClaims(h Host) *cobra.Command {
 A claim is in doubt if its attempt may have called another system without recording the result. It
 is unfinished if its calls were made, and it has neither a commit nor a dead letter. A request has no
 dead letter, so its claim is resolved or closed here, by key. For a dead letter, prefer deadletter
-resolve, which also continues the handler. Unset settings come from the consumer manifest.`
+resolve, which also continues the handler. A key whose handler committed with a call in doubt is
+listed and resolved here too. Unset settings come from the consumer manifest.`
 
 	h.BindSettings(c.PersistentFlags())
 	cli.AddSection(c, "Commands", newClaimsList(h), newClaimsResolve(h), newClaimsClose(h))
@@ -51,7 +53,7 @@ type claimJSON struct {
 	Since      time.Time     `json:"since"`
 	Steps      []pendingJSON `json:"pendingSteps"`
 	Done       []doneJSON    `json:"doneSteps"`
-	// State is in-doubt, unfinished or ended.
+	// State is in-doubt, committed-in-doubt, unfinished or ended.
 	State string `json:"state"`
 }
 
@@ -65,7 +67,7 @@ type doneJSON struct {
 // pendingJSON is a step in doubt.
 type pendingJSON struct {
 	Name           string `json:"name"`
-	IdempotencyKey string `json:"idempotencyKey"`
+	IdempotencyKey string `json:"idempotencyKey"` // empty if it is not known
 }
 
 func newClaimJSON(c pending.Claim) claimJSON {
@@ -75,8 +77,8 @@ func newClaimJSON(c pending.Claim) claimJSON {
 		Key:        c.Key.Value,
 		Caller:     c.Caller(),
 		Operation:  c.Lineage.Operation,
-		Attempt:    c.Claim.Number,
-		Since:      c.Claim.Since,
+		Attempt:    c.AttemptNumber(),
+		Since:      c.Since(),
 		Steps:      []pendingJSON{},
 		Done:       doneSteps(c),
 		State:      claimState(c),
@@ -99,6 +101,8 @@ func doneSteps(c pending.Claim) []doneJSON {
 
 func claimState(c pending.Claim) string {
 	switch {
+	case c.CommittedInDoubt():
+		return "committed-in-doubt"
 	case c.Resolvable():
 		return "in-doubt"
 	case c.Unfinished():
@@ -115,8 +119,9 @@ func newClaimsList(h Host) *cobra.Command {
 		Use:   "list",
 		Short: "List claims that are in doubt or unfinished, oldest first",
 		Long: `List claims that are in doubt or unfinished, oldest first, each with its steps and the command
-that resolves or closes it. Read-only. JSON output adds the idempotency keys, which another system
-knows only if the handler sends them.
+that resolves or closes it. Committed keys with a call in doubt follow them; a warning says if the
+store needs an index to find them all. Read-only. JSON output adds the idempotency keys, which another
+system knows only if the handler sends them.
 
 Exit codes: 0 success (also for an empty list), 1 the list is incomplete, 2 invalid settings or
 arguments.`,
@@ -129,6 +134,10 @@ arguments.`,
 				}
 
 				found, err := list(ctx, limit)
+				if errors.Is(err, indoubt.ErrUnindexed) {
+					fmt.Fprintln(h.Stderr, "warning:", err)
+					err = nil
+				}
 				if err != nil {
 					err = fmt.Errorf("the list of claims is incomplete: %w", err)
 				}
@@ -173,13 +182,25 @@ func (r *Session) writeClaims(out io.Writer, claims []pending.Claim) {
 	}
 
 	if slices.ContainsFunc(claims, pending.Claim.Resolvable) {
-		fmt.Fprintf(out, "\n%s\n%s\n", pending.CheckAdvice, pending.NoProof)
+		fmt.Fprintf(out, "\n%s\n", pending.CheckAdvice)
+	}
+	if slices.ContainsFunc(claims, pending.Claim.InDoubt) {
+		fmt.Fprintln(out, pending.NoProof)
+	}
+	if slices.ContainsFunc(claims, pending.Claim.CommittedInDoubt) {
+		fmt.Fprintf(out, "\n%s\n", pending.CommitAdvice)
+	}
+	if slices.ContainsFunc(claims, pending.Claim.FailedRequest) {
+		fmt.Fprintf(out, "\n%s\n", pending.RejectionAdvice)
 	}
 }
 
 // claimFields leaves the idempotency keys to the JSON output, since a handler may never send them.
 func claimFields(c pending.Claim) [][2]string {
 	fields := [][2]string{{"claim", c.Name()}}
+	if c.CommittedInDoubt() {
+		fields = append(fields, [2]string{"committed", cli.FormatTime(c.CommittedAt)})
+	}
 	if c.Resolvable() {
 		fields = append(fields, [2]string{"in doubt", c.CallInDoubt()})
 	} else {
@@ -220,6 +241,9 @@ worker.Once step, and the next attempt continues the handler with it. Without a 
 the key with --outcome as the response, and no other data. The handler does not run here, because
 the body is not stored. The finding is journalled; see deadletter log.
 
+If the key is committed, the finding only ends its listing, and needs no --outcome. The commit and the
+response to repeats stay as they are. Any compensation, such as a refund, is yours to make.
+
 Exit codes: 0 success, 1 refused or failed, 2 invalid settings or arguments, 4 the key has no claim.`,
 		Example: h.ExpandName(`  {program} claims resolve 7f3c --caller web --as not-done --reason "provider: not charged"
   {program} claims resolve 7f3c --caller web --as done --outcome ch_1 --reason "charged"`),
@@ -231,6 +255,9 @@ Exit codes: 0 success, 1 refused or failed, 2 invalid settings or arguments, 4 t
 			}
 			return h.WithSession(c, func(ctx context.Context, r *Session) error {
 				return f.act(ctx, h, r, func(claim pending.Claim) (string, error) {
+					if err := f.parseFinding(claim); err != nil {
+						return "", err
+					}
 					return r.Claims.Resolve(ctx, claim, f.by.Choice.Resolution, f.by.Author())
 				})
 			})
@@ -254,7 +281,7 @@ func (f *resolveFlags) bind(flags *pflag.FlagSet) {
 	cli.BindAuditFlags(flags, &f.by)
 }
 
-func (f *resolveFlags) parse(h Host) (err error) {
+func (f *resolveFlags) parse(h Host) error {
 	switch {
 	case f.query.Value == "":
 		return cli.UsageErrorf("KEY is empty")
@@ -262,14 +289,22 @@ func (f *resolveFlags) parse(h Host) (err error) {
 		return cli.UsageErrorf("--as is missing. Use done if the external call succeeded, or not-done")
 	}
 
-	f.by.Choice.Resolution, err = pending.ParseResolution(f.found, f.outcome)
+	// Until the key is found, it may be a committed one, which needs the least.
+	if err := f.parseFinding(pending.Claim{}); err != nil {
+		return err
+	}
+	return h.SetActor(&f.by, true)
+}
+
+func (f *resolveFlags) parseFinding(claim pending.Claim) (err error) {
+	f.by.Choice.Resolution, err = pending.ParseResolution(f.found, claim.DefaultOutcome(f.found, f.outcome))
 	if err != nil {
 		return cli.UsageErrorf("--as, --outcome: %w", err)
 	}
 
 	f.by.Choice.Resolution.Step = f.step
 	f.by.Choice.Resolution.Attempt = f.attempt
-	return h.SetActor(&f.by, true)
+	return nil
 }
 
 // act finds the claim, and prints what store has done with it.
@@ -283,7 +318,8 @@ func (f *resolveFlags) act(
 	switch {
 	case errors.Is(err, worker.ErrNotFound):
 		sought := source.Location{Partition: f.query.Partition, DocumentID: f.query.Value}
-		return cli.WithCode(cli.ExitAbsent, fmt.Errorf("%s has no claim. For a request, give --caller. See %s",
+		return cli.WithCode(cli.ExitAbsent, fmt.Errorf("%s has no claim. For a request, give --caller. For a committed "+
+			"key that is not listed, give --partition-value. See %s",
 			textfmt.Visible(sought.String()), r.Suggest("claims list")))
 	case errors.Is(err, pending.ErrAmbiguousClaim):
 		return cli.UsageErrorf("%w, with --partition-value", err)

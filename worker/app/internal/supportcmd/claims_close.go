@@ -2,6 +2,7 @@ package supportcmd
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,7 @@ Exit codes: 0 success, 1 refused or failed, 2 invalid settings or arguments, 4 t
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
-			case ending == "finished" && f.outcome != "":
+			case ending == "finished" && strings.TrimSpace(f.outcome) != "":
 				f.found = "done"
 			case ending == "reversed" && f.outcome == "" && status == 0:
 				f.found = "not-done"

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// maxSteps is the most steps that [worker.Once] records for a message.
-	maxSteps = 16
+	// stepPositions is the most steps that [worker.Once] records for a message.
+	stepPositions = 16
 
 	// maxUnindexedCharge pays for reading a small inbox. The web UI repeats the scan.
 	maxUnindexedCharge = 100
@@ -32,7 +32,7 @@ type commitsInDoubt struct{ store *Store }
 // inDoubtQuery tests each position, because the index has a path for each, and Azure documents its
 // use for a missing member only in a plain filter.
 func inDoubtQuery() string {
-	tests := make([]string, maxSteps)
+	tests := make([]string, stepPositions)
 	for i := range tests {
 		tests[i] = fmt.Sprintf("(c.request.steps[%d].name > '' AND NOT IS_DEFINED(c.request.steps[%[1]d].result))", i)
 	}

@@ -20,7 +20,7 @@ MODEL = $(GO) -C testenv/model test -vet=off -count=1 -timeout 0
 
 # Packages without goroutines or locks. test-race covers every package that is not listed here.
 PURE = ./infra/... ./internal/body ./internal/brokerfault ./internal/capacity ./internal/connstring \
-	./internal/cosmos/... ./worker/internal/jsonmerge ./internal/messagejson ./internal/partitionkey \
+	./internal/cosmos/... ./internal/indoubt ./worker/internal/jsonmerge ./internal/messagejson ./internal/partitionkey \
 	./internal/textfmt ./internal/tokenerror ./internal/userfile ./testenv/internal/sqlrule \
 	./worker/admission ./worker/app/internal/flagvalue ./worker/app/internal/settings \
 	./worker/identity ./worker/internal/policy ./worker/reason ./worker/internal/testsupport

@@ -38,7 +38,7 @@ func (w *world) surveyClaims() {
 	}
 
 	s := survey{Listed: map[string]bool{}, Queued: map[string]bool{}}
-	if held := w.heldClaims(); len(held) > 0 {
+	if held := w.listableRecords(); len(held) > 0 {
 		w.awaitCalm()
 
 		unqueued := func(r record) bool { return r.author.via == viaHTTP || r.author.corrects != nil }
@@ -67,14 +67,21 @@ func (w *world) surveyClaims() {
 }
 
 // heldClaims returns the stored claims that are neither completed nor released.
-func (w *world) heldClaims() (held []record) {
+func (w *world) heldClaims() []record { return w.recordsWhere(stored.held) }
+
+// listableRecords returns the held claims, and the commits with a step in doubt.
+func (w *world) listableRecords() []record {
+	return w.recordsWhere(func(s stored) bool { return s.held() || s.committedInDoubt() })
+}
+
+func (w *world) recordsWhere(wanted func(stored) bool) (found []record) {
 	for _, d := range w.account.Documents(database, container) {
-		if s := decode(history.Write{ID: d.ID, Body: []byte(d.Body)}); s.held() {
-			held = append(held, record{stored: s, author: authorOf(w.arrived(), s, w.start, time.Now())})
+		if s := decode(history.Write{ID: d.ID, Body: []byte(d.Body)}); wanted(s) {
+			found = append(found, record{stored: s, author: authorOf(w.arrived(), s, w.start, time.Now())})
 		}
 	}
 
-	return held
+	return found
 }
 
 // claimOf returns the uncommitted claim on a message's key.
@@ -95,7 +102,7 @@ func (o operator) list(list listing) iter.Seq2[pending.Claim, *message] {
 
 	claims, err := list(o.t.Context(), 100)
 	require.NoError(o.t, err)
-	held := o.heldClaims()
+	held := o.listableRecords()
 
 	return func(yield func(pending.Claim, *message) bool) {
 		for _, claim := range claims {
@@ -112,7 +119,7 @@ type listing = func(context.Context, int) ([]pending.Claim, error)
 
 // workThroughClaims resolves some claims truthfully, closes some, and has their clients try again.
 func (w *world) workThroughClaims(d dice) {
-	if len(w.heldClaims()) == 0 {
+	if len(w.listableRecords()) == 0 {
 		return
 	}
 
@@ -138,7 +145,7 @@ func (w *world) workThroughClaims(d dice) {
 func (o operator) endClaim(d dice, claim pending.Claim, m *message) {
 	for claim.Resolvable() {
 		found := o.finding(m, claim.PendingStep())
-		found.Attempt = claim.Claim.Number
+		found.Attempt = claim.AttemptNumber()
 		if found.Done && found.Step == "" {
 			found.Outcome = encode(operatorOutcome)
 		}

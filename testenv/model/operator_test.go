@@ -97,6 +97,7 @@ func (w *world) operate(commands func(operator)) {
 		pending: pending.Claims{
 			Log:             reviewer.Log(),
 			Store:           store,
+			Commits:         store.CommitsInDoubt(),
 			Apply:           pipeline.ResolveClaim,
 			End:             pipeline.CloseClaim,
 			FormerConsumers: []string{w.initial().consumer},

@@ -2,6 +2,7 @@ package model_test
 
 import (
 	"maps"
+	"reflect"
 
 	"github.com/orderworker/orderworker/testenv/history"
 )
@@ -48,4 +49,31 @@ func (o *oracle) replayAmendment(e history.Event) {
 	next.inbox[m.identity()] = m.content
 	o.amendments[m.identity()] = append(o.amendments[m.identity()], amendment{position, record.Request.Erased})
 	o.states[partition] = append(o.states[partition], next)
+}
+
+// resolvesCommit reports whether an event replaces only a committed record with a step in doubt.
+func (o *oracle) resolvesCommit(e history.Event) bool {
+	if len(e.Writes) != 1 || len(e.Writes[0].Body) == 0 {
+		return false
+	}
+
+	old := o.records[location{e.Partition, e.Writes[0].ID}]
+
+	return old != nil && old.committedInDoubt()
+}
+
+// replayFinding checks that an operator's finding on a commit ends one doubt, and changes nothing else.
+func (o *oracle) replayFinding(e history.Event) {
+	at := location{e.Partition, e.Writes[0].ID}
+	old, next := *o.records[at], decode(e.Writes[0])
+
+	want := old.Request
+	want.Steps = next.Request.Steps
+	if !reflect.DeepEqual(next.Request, want) || len(next.pendingSteps()) != len(old.pendingSteps())-1 {
+		o.violations.add("commit replaced", "event %d is no finding on the record of %v", e.Seq, old.author)
+	}
+
+	o.checkExpiry(e)
+	o.records[at] = &record{next, old.author, e.At}
+	o.versions = append(o.versions, version{e, *o.records[at]})
 }

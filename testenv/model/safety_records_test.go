@@ -100,7 +100,7 @@ func (o *oracle) checkExpiry(e history.Event) {
 			continue
 		case s.keptReply():
 			right = s.TTL > 0 && time.Duration(s.TTL)*time.Second <= replayFor
-		case s.committed() && o.recordsExpire:
+		case s.committed() && o.recordsExpire && !s.committedInDoubt():
 			right = time.Duration(s.TTL)*time.Second == recordTTL
 		}
 

@@ -63,6 +63,8 @@ func replay(d deployment, routes []route, observed observation) *oracle {
 			o.violations.add("write without a message", "event %d records a message that no one has sent", e.Seq)
 		case slices.ContainsFunc(e.Writes, func(w history.Write) bool { return decode(w).amends() }):
 			o.replayAmendment(e)
+		case o.resolvesCommit(e):
+			o.replayFinding(e)
 		case len(inboxRecords(e)) > 1:
 			o.replayGroup(e)
 		case len(e.Writes) > 0:

@@ -117,6 +117,11 @@ func (s stored) keptReply() bool { return s.Type == "outbox" && !s.Outbox.Unsent
 
 func (s stored) held() bool { return s.claimed() && !s.Request.Claim.Released }
 
+// committedInDoubt reports whether a handler has committed although a named step has no result.
+func (s stored) committedInDoubt() bool {
+	return s.committed() && slices.ContainsFunc(s.pendingSteps(), func(name string) bool { return name != "" })
+}
+
 // inDoubt reports whether a claim leaves it open whether a call was made.
 func (s stored) inDoubt() bool {
 	return len(s.pendingSteps()) > 0 || len(s.steps()) == 0 && !s.Request.Claim.OnceOnly

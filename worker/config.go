@@ -36,8 +36,8 @@ type Config struct {
 
 	// SessionMaxCrashes dead-letters a session message once the process has died this many times
 	// while decoding, handling or committing it. Service Bus does not count those deliveries.
-	// Counting costs two writes of the session state per attempt. It must be at least 2. Defaults
-	// to 0, which is off.
+	// Only a handler run that ends by itself resets the count. Counting costs two writes of the
+	// session state per attempt. It must be at least 2. Defaults to 0, which is off.
 	SessionMaxCrashes int
 
 	// DisableReceiveAhead makes the worker receive only the messages that it can start at once. By

@@ -118,10 +118,12 @@ func (d *delivery) attempt(ctx context.Context) policy.Action {
 	d.lineUp(ctx)
 	due := d.admit(ctx)
 	for passes := 1; ; passes++ {
+		runs := d.job.Status().Runs
 		if due {
 			d.pass(ctx)
 		}
-		d.crashes.survived(ctx)
+		s := d.job.Status()
+		d.crashes.passed(ctx, s.Cause, s.Runs > runs)
 
 		switch plan := d.plan(passes); plan.Action {
 		case policy.Hold:
@@ -151,6 +153,8 @@ func (d *delivery) admit(ctx context.Context) bool {
 	}
 
 	d.job.Admit(d.message, d.lockedAt)
+	d.crashes.admitted(ctx)
+
 	s := d.job.Status()
 	d.kind = s.Route
 	if d.kind == "" && d.message.Subject != nil {
@@ -178,7 +182,7 @@ func (d *delivery) pass(ctx context.Context) {
 	d.recheck = d.c.sessions != nil // the session may change hands before the next pass
 
 	d.rejected = false
-	d.job.Pass(ctx, d)
+	d.job.Pass(d.crashes.attach(ctx), d)
 	d.recordPass(d.job.Status())
 	d.pause()
 }

@@ -19,16 +19,29 @@ const exclusive = math.MaxInt32
 // A crash implicates every message in flight. Each of them then runs alone, so only the culprit's
 // count keeps rising. To rule out a deadlock, a delivery calls begin before it takes a slot, and
 // suspend before it waits for a turn or the store.
+//
+// An implicated message may make many passes that never reach its handler, as when it waits for the
+// claim that the dead process left. Such a pass is no evidence either way: it does not clear the
+// count, and a kill during it does not raise it.
 type crashCounter struct {
 	mark     *sessionMark
 	sequence int64
 	crashes  int       // that have happened
 	clean    markState // the state without a count
 	weight   int64     // held of sessions.isolation; 0 unless counting
+	unrun    bool      // it is implicated, and nothing counts until its handler or reconciler runs
 }
+
+type crashCounterKey struct{}
 
 func (m *sessionMark) crashCounter(sequence int64) *crashCounter {
 	if m == nil || m.c.sessions.MaxCrashes == 0 || m.state.foreign {
+		return nil
+	}
+
+	// This message is committed, but the process died before completing it. Counting it would erase
+	// the count of the later message that was running.
+	if m.state.Crashes > 0 && m.state.Sequence > sequence {
 		return nil
 	}
 
@@ -61,7 +74,7 @@ func (c *crashCounter) begin(ctx context.Context) error {
 		return interruption(ctx)
 	}
 
-	if err := c.mark.write(ctx, markState{Sequence: c.sequence, Crashes: c.crashes + 1}); err != nil {
+	if err := c.record(ctx, c.crashes+1); err != nil {
 		sessions.isolation.Release(weight)
 		return &Denial{Cause: policy.CauseLockLost, Err: err} // closes the session without spending a delivery
 	}
@@ -70,17 +83,38 @@ func (c *crashCounter) begin(ctx context.Context) error {
 	return nil
 }
 
+// admitted stops counting for an implicated message, until [BeforeRun] is called with the context
+// from [crashCounter.attach]. Other messages are spared those two writes.
+func (c *crashCounter) admitted(ctx context.Context) {
+	if c != nil && c.crashes > 0 {
+		c.suspend(ctx)
+		c.unrun = true
+	}
+}
+
+// attach returns the context for a pass.
+func (c *crashCounter) attach(ctx context.Context) context.Context {
+	if c == nil || !c.unrun {
+		return ctx
+	}
+	return context.WithValue(ctx, crashCounterKey{}, c)
+}
+
+// BeforeRun must be called with the context of a pass before it runs a handler or a reconciler.
+func BeforeRun(ctx context.Context) {
+	if c, ok := ctx.Value(crashCounterKey{}).(*crashCounter); ok && c.unrun {
+		c.unrun = false
+		_ = c.record(ctx, c.crashes+1) // at worst, one crash is not counted
+	}
+}
+
 // suspend stops counting. It keeps the earlier crashes, because the fatal step may be yet to come.
 func (c *crashCounter) suspend(ctx context.Context) {
 	if c == nil || c.weight == 0 {
 		return
 	}
 
-	state := c.clean
-	if c.crashes > 0 {
-		state = markState{Sequence: c.sequence, Crashes: c.crashes}
-	}
-	if c.mark.write(context.WithoutCancel(ctx), state) != nil {
+	if c.record(context.WithoutCancel(ctx), c.crashes) != nil {
 		c.mark.state.Crashes = c.crashes // the next write corrects the stored count
 	}
 
@@ -88,10 +122,27 @@ func (c *crashCounter) suspend(ctx context.Context) {
 	c.weight = 0
 }
 
-// survived stops counting, and forgets the earlier crashes.
-func (c *crashCounter) survived(ctx context.Context) {
-	if c != nil && c.weight > 0 {
-		c.crashes = 0
-		c.suspend(ctx)
+// passed stops counting after a pass with the given result, in which the handler may have run. It
+// forgets the earlier crashes if the message has got past the step that may have caused them.
+func (c *crashCounter) passed(ctx context.Context, cause policy.Cause, ran bool) {
+	if c == nil || c.weight == 0 {
+		return
 	}
+
+	if cause.Ended() || ran && !cause.CutShort() {
+		c.crashes = 0
+		c.unrun = false
+	}
+	c.suspend(ctx)
+}
+
+// record stores the count that the next process would find.
+func (c *crashCounter) record(ctx context.Context, crashes int) error {
+	switch {
+	case c.unrun:
+		return nil
+	case crashes == 0:
+		return c.mark.write(ctx, c.clean)
+	}
+	return c.mark.write(ctx, markState{Sequence: c.sequence, Crashes: crashes})
 }

@@ -34,7 +34,7 @@ type sessionMark struct {
 // markState is the session state. The zero value is stored as no state.
 type markState struct {
 	Sequence int64 `json:"orderworkerStop"`
-	// Crashes counts the consecutive attempts at that message that the process did not survive.
+	// Crashes counts the processes that have died on that message since its handler last finished.
 	Crashes int `json:"orderworkerCrashes,omitempty"`
 
 	// foreign is true if the state belongs to another program and must not be overwritten.

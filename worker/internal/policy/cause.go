@@ -64,5 +64,14 @@ func (c Cause) String() string {
 // Ended reports whether the message is committed or ignored, so a failed settlement loses nothing.
 func (c Cause) Ended() bool { return c == CauseCommitted || c == CauseIgnored }
 
+// CutShort reports whether the store, a lock, a claim or shutdown ended the pass, wherever it was.
+func (c Cause) CutShort() bool {
+	switch c {
+	case CauseUnavailable, CauseMisconfigured, CauseLockTooShort, CauseLockLost, CauseInProgress, CauseStopped:
+		return true
+	}
+	return false
+}
+
 // MayBeDownstream reports whether the handler failed in a way that a dependency may have caused.
 func (c Cause) MayBeDownstream() bool { return c == CauseHandlerError || c == CauseHandlerTimeout }

@@ -47,9 +47,9 @@
 //
 //   - The specification: model, lines.
 //   - What a seed generates: scenario, program, message, focus, group, layout, perkey. A feature
-//     that is added to any scenario has one file, with its expectations: conversation, finer,
-//     lifetime, overlap, overtaken, rush, sale, stall, steps, stopped, throughput, unclaimed,
-//     unprotected, unstorable, webhook, whole.
+//     that is added to any scenario has one file, with its expectations: conversation, crash,
+//     finer, lifetime, overlap, overtaken, rush, sale, stall, steps, stopped, throughput,
+//     unclaimed, unprotected, unstorable, webhook, whole.
 //   - What runs it: world, arrival, replica, handler, reconcile, provider, client, http, operator,
 //     erasure, incident, migration, quiet.
 //   - Its history: observation, stored, saved, report.

@@ -59,6 +59,8 @@ func (c *checker) hadToFail(t trace) bool {
 		return c.scenario.losesLocks() && !c.healthy(t)
 	case handlerError:
 		return c.awaitsWithheldCall(t)
+	case handlerPanic:
+		return c.keptDying(t)
 	case saleClosed:
 		return t.failure() == saleCloses
 	case stepSkipped:

@@ -9,10 +9,7 @@ import (
 // checkLocks checks that no lock expires, unless a replica dies or the broker fails. Outages of
 // anything else are no reason, and neither is a graceful stop.
 func (c *checker) checkLocks() {
-	killed := slices.ContainsFunc(c.events, func(e history.Event) bool {
-		return e.Op == opStop && e.Note == string(kill)
-	})
-	if killed || c.scenario.crashes || c.scenario.brokerFaults {
+	if slices.ContainsFunc(c.events, isKill) || c.scenario.crashes || c.scenario.brokerFaults {
 		return
 	}
 

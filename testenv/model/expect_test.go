@@ -21,6 +21,7 @@ func expectations(s *scenario, o *oracle) findings {
 	c.checkHealthyRoutes()
 	c.checkLifetimes()
 	c.checkLocks()
+	c.checkCrashes()
 	c.checkStrays()
 
 	c.checkDoubt()

@@ -125,6 +125,9 @@ func (u *run) handle(ctx context.Context) (worker.Effects, error) {
 	if err := u.callBeforeCommit(ctx, a); err != nil {
 		return worker.Effects{}, err
 	}
+	if err := u.replica.crashIf(ctx, u.arrival, crashInCall, crashInReconciler, crashAtEnd); err != nil {
+		return worker.Effects{}, err
+	}
 
 	u.decided = a.verb
 	switch a.verb {
@@ -173,7 +176,7 @@ func (u *run) fail(ctx context.Context) error {
 
 	switch f {
 	case fatal:
-		return u.crash(ctx)
+		return u.replica.crashIf(ctx, u.arrival, crashAtStart)
 	case saleCloses:
 		return u.checkSale()
 	case poisonPanic:

@@ -97,7 +97,7 @@ func (s state) handleOn(read documents, r route, m *message) result {
 	switch {
 	case m.failure() == poisonError:
 		return result{outcome: handlerError}
-	case m.failure() == poisonPanic:
+	case m.failure() == poisonPanic, m.failure() == fatal && m.session != "":
 		return result{outcome: handlerPanic}
 	case m.failure() == fatal:
 		return result{outcome: deliveryLimit}

@@ -117,6 +117,9 @@ func (u *run) awaitResponse(ctx context.Context, step string, f failure) error {
 	if f.leavesDoubt() {
 		u.replica.log(opCallLost, u.arrival, step, string(f))
 	}
+	if err := u.replica.crashIf(ctx, u.arrival, crashInCall, crashInReconciler); err != nil {
+		return err
+	}
 	if err := u.stallIf(ctx, stallInCall); err != nil {
 		return err
 	}

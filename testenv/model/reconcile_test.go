@@ -21,6 +21,9 @@ type reconciling struct{ generated }
 func (h reconciling) Reconcile(ctx context.Context, m worker.Message) (worker.Reconciliation, error) {
 	arrival := h.arrivalOf(m)
 	h.replica.log(opDoubt, arrival, "", "reconciler")
+	if err := h.replica.crashIf(ctx, arrival, crashInReconciler); err != nil {
+		return worker.Unknown(), err
+	}
 	if !h.replica.world.provider.knowsKey(arrival, charge, m.ScopedIdempotencyKey(charge)) {
 		return worker.NotDone(), nil
 	}
@@ -36,6 +39,9 @@ type stepReconciling struct{ generated }
 func (h stepReconciling) Reconcile(ctx context.Context, m worker.Message) (worker.Reconciliation, error) {
 	arrival, step := h.arrivalOf(m), m.Claim.PendingStep
 	h.replica.log(opDoubt, arrival, step, "reconciler")
+	if err := h.replica.crashIf(ctx, arrival, crashInReconciler); err != nil {
+		return worker.Unknown(), err
+	}
 	if !h.replica.world.provider.knowsKey(arrival, step, m.ScopedIdempotencyKey(step)) {
 		return worker.NotDone(), nil
 	}

@@ -179,6 +179,9 @@ func (r *replica) config() worker.Config {
 	}
 
 	c.DisableReceiveAhead = !r.receiveAhead
+	if f.countsCrashes {
+		c.SessionMaxCrashes = maxCrashes
+	}
 	if f.hasManifest() {
 		c.Manifest.Source = queue
 	}

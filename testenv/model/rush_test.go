@@ -1,7 +1,6 @@
 package model_test
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -51,25 +50,6 @@ func (d dice) applyRush(s *scenario) {
 		s.crashes = true
 		s.messages[len(s.messages)-1-d.IntN(rushSize/2)].Failure = fatal
 	}
-}
-
-// crash kills the process of a run. One that is already shutting down ends by its drain timeout.
-func (u *run) crash(ctx context.Context) error {
-	u.replica.world.replace(kill, func(_ int, r *replica) bool { return r == u.replica })
-	<-ctx.Done()
-
-	return ctx.Err()
-}
-
-// crashesEnd returns when the message that kills the process was dead-lettered.
-func (c *checker) crashesEnd() time.Duration {
-	for _, t := range c.traces {
-		if t.failure() == fatal {
-			return t.settledAt
-		}
-	}
-
-	return 0
 }
 
 // occupy counts a handler of the worker as running until done is called. Only its own work counts,

@@ -71,7 +71,9 @@ type features struct {
 	stopSessions             bool // at a dead letter, until the operator has removed it
 	conversations            bool // handlers reply, and send timeouts to their own queue
 	lifetimes                bool // messages have a short time to live
-	rush, crashes            bool // many messages arrive at once; one of them kills the process
+	rush                     bool // many messages arrive at once
+	crashes, countsCrashes   bool // a message kills the process; sessions have a limit for that
+	crashPoint               crashPoint
 	longOutage               bool
 	stall                    stall
 	quietDay                 bool // a day passes at the end, and then senders repeat messages
@@ -208,6 +210,7 @@ func generate(seed uint64) *scenario {
 	d.applyWebhooks(s)
 	d.applyThroughput(s)
 	d.applyOvertakenLookups(s)
+	d.applyCrashes(s)
 
 	return s
 }

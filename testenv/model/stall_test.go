@@ -72,6 +72,8 @@ func (c *checker) stalledUntil(t trace) time.Duration {
 
 	slow, began := c.traces[c.events[i].Sequence-1], c.events[i].At.Sub(c.start)
 	switch {
+	case c.scenario.countsCrashes && c.scenario.losesLocks(): // all wait behind one that has to run alone
+		return began + stallTime
 	case slow.partition != t.partition:
 		return 0
 	case slow.number == t.number, c.claims && slow.identity() == t.identity(), c.readsWithoutOnce():

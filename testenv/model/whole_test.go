@@ -89,6 +89,7 @@ func (r *replica) environ(c worker.Config) (environ []string) {
 	set("WORKER_RETRY_ATTEMPTS", c.Retry.Attempts)
 	set("WORKER_RETRY_DEFER", c.Retry.Defer)
 	set("WORKER_RETRY_SPREAD", c.Retry.Spread)
+	set("WORKER_SESSION_MAX_CRASHES", c.SessionMaxCrashes)
 
 	if c.HandlerTimeout > 0 {
 		set("WORKER_HANDLER_TIMEOUT", c.HandlerTimeout)

@@ -1,9 +1,11 @@
 package app_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
@@ -168,11 +170,11 @@ func TestCrash_StoreFailuresKeepTheCount(t *testing.T) {
 				runFleet(t, fleetConfig{}, func(f *fleet) {
 					var met sync.Map // by replica
 					f.beforeStore.Store(new(func(r *replica, request *http.Request) error {
-						if !strings.HasSuffix(request.URL.Path, document) {
+						if !mentions(request, document) {
 							return nil
 						}
 						if _, again := met.LoadOrStore(r, true); !again {
-							f.services.Faults.Add(fault.On(history.ReadDocument).Always().Before(failure))
+							f.services.Faults.Add(fault.On("cosmosdb.*").Always().Before(failure))
 							time.AfterFunc(20*time.Second, f.services.Faults.Clear)
 						}
 						return nil
@@ -184,10 +186,21 @@ func TestCrash_StoreFailuresKeepTheCount(t *testing.T) {
 
 					require.Equal(f, map[string]string{"a-1": reason.HandlerPanic}, f.deadLetters())
 					require.Equal(f, 3, f.crashCount())
+					require.GreaterOrEqual(f, f.services.Faults.Applied(), 3)
 				})
 			})
 		}
 	}
+}
+
+// mentions reports whether a request is for a document, alone or in a batch.
+func mentions(request *http.Request, document string) bool {
+	var body []byte
+	if request.Body != nil {
+		body, _ = io.ReadAll(request.Body)
+		request.Body = io.NopCloser(bytes.NewReader(body))
+	}
+	return strings.Contains(request.URL.Path+string(body), document)
 }
 
 func TestCrash_SparesTheClaimedMessagesBesideIt(t *testing.T) {

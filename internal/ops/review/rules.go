@@ -158,6 +158,19 @@ var rules = [...]rule{
 		futile:  "{doing} must wait: {detail}",
 	},
 	{
+		kind:    InProgress,
+		state:   StateClaimed,
+		variant: ownClaim,
+		first:   journal.Wait,
+		meaning: "An attempt at this message holds its claim. It is running, or its process has just died.",
+		advice:  "Wait for one lease, then look again.",
+		futile:  "{doing} must wait: {detail}",
+		discard: Offer{
+			Refused: "Discarding must wait until the attempt or its lease has ended, or nothing would show the " +
+				"external calls that it has made.",
+		},
+	},
+	{
 		kind:       ClaimExpired,
 		state:      StateClaimInDoubt,
 		first:      journal.Resolve,

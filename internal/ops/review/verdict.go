@@ -105,6 +105,8 @@ const (
 	reformatted
 	// closed is AlreadyApplied where an operator, not the handler, has committed the key.
 	closed
+	// ownClaim is InProgress where the attempt is at the dead letter itself, and not at a copy.
+	ownClaim
 )
 
 func conflictVariant(stored worker.Record, differences []fingerprint.Difference) variant {
@@ -166,6 +168,9 @@ func decide(l *queue.Message, r worker.Result, s source.Settings, now time.Time)
 		v.Resumable = v.Kind == ClaimExpired && !e.InDoubt()
 		if v.Kind == Conflict {
 			v.variant = conflictVariant(*e, r.Differences)
+		}
+		if v.Kind == InProgress && e.SequenceNumber == l.Sequence {
+			v.variant = ownClaim
 		}
 		v.PendingSteps = pending.ClaimOf(*e).PendingSteps()
 		if v.Kind == ClaimExpired && e.Claim != nil {

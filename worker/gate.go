@@ -43,6 +43,8 @@ func (g openGate) Queue(ctx context.Context, ready <-chan struct{}) error { retu
 
 func (openGate) Failing() bool { return false }
 
+func (openGate) BeforeRun(context.Context) {}
+
 func (openGate) Drain() *drain.Drain { return nil }
 
 func (openGate) Cutoff() <-chan struct{} { return nil }

@@ -58,6 +58,8 @@ type transaction struct {
 	turn *turn // the partition turn that is held, or nil
 	// drain is the graceful stop that runs observe, or nil.
 	drain *drain.Drain
+	// beforeRun is [consumer.Gate.BeforeRun] for the current pass, or nil.
+	beforeRun func(context.Context)
 	// raced is true once a write that the transaction has no response to may have committed the
 	// key.
 	raced bool
@@ -137,6 +139,7 @@ func (t *transaction) runExempt(ctx context.Context, g consumer.Gate) *result {
 // pass takes a message from its stage to a result, and stores that.
 func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 	t.drain = g.Drain()
+	t.beforeRun = g.BeforeRun
 	if t.exemption != nil {
 		t.result = *t.runExempt(ctx, g)
 		return

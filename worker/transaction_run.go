@@ -54,7 +54,9 @@ func (t *transaction) runHandler(ctx context.Context, pending []Read) *result {
 
 // execute calls h in a new run. Without a result, a commit is prepared.
 func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) (res *result) {
-	consumer.BeforeRun(ctx)
+	if t.beforeRun != nil {
+		t.beforeRun(ctx)
+	}
 	p, u := t.pipeline, t.beginRun(pending)
 
 	message := t.message

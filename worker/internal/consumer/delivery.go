@@ -182,7 +182,7 @@ func (d *delivery) pass(ctx context.Context) {
 	d.recheck = d.c.sessions != nil // the session may change hands before the next pass
 
 	d.rejected = false
-	d.job.Pass(d.crashes.attach(ctx), d)
+	d.job.Pass(ctx, d)
 	d.recordPass(d.job.Status())
 	d.pause()
 }

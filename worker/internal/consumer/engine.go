@@ -85,6 +85,8 @@ type Gate interface {
 	Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error)
 	// Handler runs step, which calls the handler and may use the gate itself.
 	Handler(ctx context.Context, step func()) error
+	// BeforeRun must be called within Handler, just before each run of a handler or a reconciler.
+	BeforeRun(ctx context.Context)
 	// Await waits until ready receives, and lets other messages run meanwhile.
 	Await(ctx context.Context, ready <-chan struct{}) error
 	// Queue is Await for a job whose run has yet to begin. It ends once shutdown forbids the run.

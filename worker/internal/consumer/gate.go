@@ -76,6 +76,9 @@ func (d *delivery) Queue(ctx context.Context, ready <-chan struct{}) error {
 	return interruption(ctx)
 }
 
+// BeforeRun implements [Gate].
+func (d *delivery) BeforeRun(ctx context.Context) { d.crashes.running(ctx) }
+
 // Drain implements [Gate].
 func (d *delivery) Drain() *drain.Drain { return d.c.drain }
 

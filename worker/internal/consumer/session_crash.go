@@ -32,8 +32,6 @@ type crashCounter struct {
 	unrun    bool      // it is implicated, and nothing counts until its handler or reconciler runs
 }
 
-type crashCounterKey struct{}
-
 func (m *sessionMark) crashCounter(sequence int64) *crashCounter {
 	if m == nil || m.c.sessions.MaxCrashes == 0 || m.state.foreign {
 		return nil
@@ -83,8 +81,8 @@ func (c *crashCounter) begin(ctx context.Context) error {
 	return nil
 }
 
-// admitted stops counting for an implicated message, until [BeforeRun] is called with the context
-// from [crashCounter.attach]. Other messages are spared those two writes.
+// admitted stops counting for an implicated message, until [crashCounter.running]. Other messages
+// are spared those two writes.
 func (c *crashCounter) admitted(ctx context.Context) {
 	if c != nil && c.crashes > 0 {
 		c.suspend(ctx)
@@ -92,17 +90,9 @@ func (c *crashCounter) admitted(ctx context.Context) {
 	}
 }
 
-// attach returns the context for a pass.
-func (c *crashCounter) attach(ctx context.Context) context.Context {
-	if c == nil || !c.unrun {
-		return ctx
-	}
-	return context.WithValue(ctx, crashCounterKey{}, c)
-}
-
-// BeforeRun must be called with the context of a pass before it runs a handler or a reconciler.
-func BeforeRun(ctx context.Context) {
-	if c, ok := ctx.Value(crashCounterKey{}).(*crashCounter); ok && c.unrun {
+// running resumes counting for an implicated message whose handler or reconciler is about to run.
+func (c *crashCounter) running(ctx context.Context) {
+	if c != nil && c.unrun {
 		c.unrun = false
 		_ = c.record(ctx, c.crashes+1) // at worst, one crash is not counted
 	}

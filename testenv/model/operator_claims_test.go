@@ -154,6 +154,7 @@ func (o operator) endClaim(d dice, claim pending.Claim, m *message) {
 		require.NoError(o.t, err, "resolve %v", m)
 		o.note(opDetail, m.number, fmt.Sprintln("claims resolve", found.Step, detail))
 
+		time.Sleep(time.Duration(o.lagMillis) * time.Millisecond) // a commit is read from any replica
 		r, err := o.store.Find(o.t.Context(), claim.Partition, claim.DocumentID)
 		if errors.Is(err, worker.ErrNotFound) { // it is released
 			return

@@ -136,9 +136,9 @@ func Once[T any](ctx context.Context, m Message, name string, fn func(context.Co
 // run. If it is unknown whether that call took effect, the error leaves the claim in doubt.
 //
 // A rejection commits nothing, so a request that is rejected after a completed step is listed for
-// an operator. Commit a decline or a refund instead. The only exception is a run that has read every
-// step with OnceResult, and has no effects or writes beside its rejection: it declares that no call
-// needs attention.
+// an operator. Commit a decline or a refund instead. The only exception is a run that reads the
+// result of every step with OnceResult, so that none may have failed, and has no effects or writes
+// beside its rejection. It declares that no call needs attention.
 //
 // After Once has failed, OnceResult returns an error exactly if that step is in doubt. Return the
 // error of Once then, so that the [Reconciler] or the [ClaimPolicy] applies.

@@ -34,7 +34,7 @@ const (
 )
 
 // acknowledgesCalls reports whether the run has read every step with [OnceResult] and has left
-// nothing to commit. Its rejection would drop any effects, and with them perhaps a refund.
+// nothing undone. A step that has failed, or an effect that the rejection drops, may be the refund.
 func (u *run) acknowledgesCalls() bool {
 	wroteSQL := u.effects.resolved
 	return u.lease.ledger.AllRead() && u.effects.empty() && !wroteSQL

@@ -54,7 +54,10 @@ func TestCommit_MarksCallsWithoutCommit(t *testing.T) {
 		"rejects after a read": {reading, worker.AwaitingOperator},
 		"asks for the first":   {asking("charge", afterOther(rejecting)), worker.AwaitingOperator},
 		"asks for the second":  {afterOther(asking("other", rejecting)), worker.AwaitingOperator},
-		"cannot decode":        {misreading, worker.AwaitingOperator},
+		"refund fails": {
+			asking("charge", followedBy(step(errProviderDown), rejecting)), worker.AwaitingOperator,
+		},
+		"cannot decode": {misreading, worker.AwaitingOperator},
 		"drops a message": {
 			dropping(worker.Effects{}.Send(worker.JSONMessage("payments", "Refund", 1))), worker.AwaitingOperator,
 		},

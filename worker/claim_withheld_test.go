@@ -176,3 +176,40 @@ func TestOnce_TooManyStepsEndTheMessage(t *testing.T) {
 		})
 	}
 }
+
+func TestOnce_FallbackInDoubtIsKeptAlthoughBothErrorsAreReturned(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		h := b.withFallbackFailing(errNoResponse)
+		require.Equal(b, reason.ClaimExpired, b.process("1", h).Reason)
+
+		r := b.replica(h).ResolveStep(b.Context(), bankMessage("1", `{}`), "charge", true, []byte("10"))
+		require.True(b, r.Committed(), r.Detail)
+		b.requireOneTopUp()
+	})
+}
+
+// withFallbackFailing returns the errors of two providers. The first is busy once, and the second
+// charges the card and returns failure.
+func (b *bank) withFallbackFailing(failure error) worker.HandlerFunc {
+	busy := true
+	return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, first := worker.Once(ctx, m, "first", func(context.Context) (int64, error) {
+			if busy {
+				busy = false
+				return 0, errProviderDown
+			}
+			return b.charges.Add(1), nil
+		})
+		if first == nil {
+			return booking(10)(ctx, m)
+		}
+
+		effects, second := b.topUp(failure)(ctx, m)
+		if second != nil {
+			return worker.Effects{}, errors.Join(first, second)
+		}
+		return effects, nil
+	}
+}

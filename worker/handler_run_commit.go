@@ -73,8 +73,8 @@ func (u *run) warnOfStepsInDoubt(ctx context.Context, c *Commit) {
 		slog.String("detail", fmt.Sprintf("The steps %q are in doubt, and the handler went on to commit. "+
 			"Check the external system and run `claims resolve '%s' --as done|not-done --reason REASON`.",
 			names, c.DocumentID)),
-		slog.String("fix", "Return the error of Once. If the call's outcome does not matter, wrap its error in "+
-			"worker.NoEffect inside the step; see docs/guides/external-calls.md."))
+		slog.String("fix", "Return the error of Once. If the call's outcome does not matter, let the step return "+
+			"a result instead of its error; see docs/guides/external-calls.md."))
 }
 
 // warnOfUnappliedSteps reports a commit that has stored a run's steps without its effects. The

@@ -211,15 +211,16 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 		res = t.judgeWithheld(ctx, res)
 	}
 
+	t.need.noteCalls(t.run)
+	if calls := t.need.calls; res.is(CauseRejected) && len(calls.Steps) > 0 && !calls.acknowledged {
+		t.run.warnOfRejectedCalls(ctx, &t.commit)
+	}
+
 	res = checkSkipped(l.ledger, res)
 	if res != nil && t.stage.prepared() {
 		t.withdrawCommit()
 	}
 
-	t.need.noteCalls(t.run)
-	if calls := t.need.calls; res.is(CauseRejected) && len(calls.Steps) > 0 && !calls.acknowledged {
-		t.run.warnOfRejectedCalls(ctx, &t.commit)
-	}
 	if res == nil {
 		t.run.warnOfStepsInDoubt(ctx, &t.commit)
 		t.run.keepTurn()

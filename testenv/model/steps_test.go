@@ -130,6 +130,9 @@ func (u *run) orReserve(ctx context.Context, step string) (int64, error) {
 		u.noteHidden(step, first)
 		return 0, u.ownFailure(errAfterFallback)
 	}
+	if err != nil && u.arrival.Amount%2 == 0 {
+		err = errors.Join(first, err)
+	}
 
 	return result, err
 }
@@ -165,11 +168,11 @@ func (u *run) ownFailure(err error) error {
 	return err
 }
 
-// opDropsEffects is a run that returns effects with its rejection.
+// opDropsEffects is a run that rejects after a failed refund, or returns effects with its rejection.
 const opDropsEffects = "handler.drop"
 
 // besideRejection returns the effects of a run that rejects. Some runs first read the steps that they
-// have made, and some return a refund, which cannot be committed.
+// have made, and some try a refund that fails, or return one, which cannot be committed.
 func (u *run) besideRejection(ctx context.Context) worker.Effects {
 	if !u.route.call.usesOnce() {
 		return worker.Effects{}
@@ -181,6 +184,10 @@ func (u *run) besideRejection(ctx context.Context) worker.Effects {
 				u.replica.log(opReadStep, u.arrival, step, fmt.Sprint(result))
 			}
 		}
+	}
+	if u.arrival.Amount%5 == 0 {
+		u.replica.log(opDropsEffects, u.arrival, "", "")
+		_, _ = worker.Once(ctx, u.m, "refund", func(context.Context) (int64, error) { return 0, errGenerated })
 	}
 	if u.arrival.Amount%3 != 0 {
 		return worker.Effects{}

@@ -111,7 +111,8 @@ func (f *fixture) handle(ctx context.Context, m worker.Message) (worker.Effects,
 		return worker.Effects{}, err
 	}
 	if s.Reject == "late" {
-		return worker.Effects{}, worker.Reject("Declined", errors.New("declined"))
+		_, _, err := worker.OnceResult[string](ctx, m, "verify")
+		return worker.Effects{}, cmp.Or(err, worker.Reject("Declined", errors.New("declined")))
 	}
 
 	// The fraction makes Cosmos DB store the outcome twice.

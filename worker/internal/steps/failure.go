@@ -87,10 +87,11 @@ func (l *Ledger) FreeFailed() (freed bool) {
 }
 
 // free records that the steps which the run has reached after f are not its fallbacks, and reports
-// whether that is news.
+// whether that is news. A step in doubt may still be one: a handler whose two providers have both
+// failed returns both errors, but would not have if it knew that the second has charged the card.
 func (l *Ledger) free(f failure) (freed bool) {
 	for i, s := range l.history.Steps {
-		if s.Fallback && l.known[s.Name] && !f.after[s.Name] {
+		if s.Fallback && !s.Pending() && l.known[s.Name] && !f.after[s.Name] {
 			l.history.Steps[i].Fallback = false
 			freed = true
 		}

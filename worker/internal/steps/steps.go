@@ -183,13 +183,14 @@ func (l *Ledger) markWithNested(set map[string]bool, name string) {
 	}
 }
 
-// AllRead reports whether there are steps, and [Ledger.Read] has returned the result of each.
+// AllRead reports whether there are steps, and [Ledger.Read] has returned the result of each. A step
+// that has failed in this run has none.
 func (l *Ledger) AllRead() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	unread := func(s Step) bool { return !l.read[s.Name] }
-	return l.history.completed() && !slices.ContainsFunc(l.history.Steps, unread)
+	return len(l.failed) == 0 && l.history.completed() && !slices.ContainsFunc(l.history.Steps, unread)
 }
 
 // Conclude records that a reconciler has accounted for every step, and has left them as in found.

@@ -130,3 +130,17 @@ func TestClaims_TellsTheDeveloperOnceHowToCommitARejection(t *testing.T) {
 	require.Equal(t, 1, strings.Count(s.run(cli.ExitOK, "claims", "list"), "workerhttp.Respond"))
 	require.Equal(t, 1, strings.Count(s.page("/claims?caller=web&key=k", nil), "workerhttp.Respond"))
 }
+
+func TestClaims_AreShownByAnotherProgram(t *testing.T) {
+	t.Parallel()
+	s := openTill(t)
+	s.pay("stuck", "a")
+
+	s.program = testProgram()
+	s.program.Name = "other"
+	_, page := openUI(t, s.program.withDefaults(), s.settings)
+
+	require.Contains(t, page("/claims", nil), "charge has no result")
+	require.Regexp(t, `belongs to the program \w+.*Nothing was changed`,
+		s.resolve(cli.ExitFailure, "stuck", "--caller", "web", "--as", "not-done"))
+}

@@ -34,7 +34,7 @@ func (r *reviewClients) pageSource() (page.Source, error) {
 			return err
 		},
 	}
-	if r.Settings().Claims {
+	if s := r.Settings(); s.Claims || s.OwnedByOther() { // only that program knows whether it has claims
 		source.Claims = new(r.claims())
 	}
 	if r.sender != nil {

@@ -58,7 +58,7 @@ type Source struct {
 	Eraser *erasure.Eraser
 	// Outbox is nil if the program sends no messages.
 	Outbox Outbox
-	// Claims is nil if the program has none.
+	// Claims is nil if the source is known to have none.
 	Claims *pending.Claims
 	// Retry, if set, makes a deferred message due now.
 	Retry func(ctx context.Context, sequence int64) error

@@ -28,8 +28,9 @@ const CommitAdvice = "A committed key stays committed: a finding only ends its l
 	"again. Any compensation, such as a refund, is yours to make, as is a call that is still needed."
 
 // RejectionAdvice is for the developer of a handler whose requests are listed as unfinished.
-const RejectionAdvice = "For the developer: if a step's result is a decline, or the handler has reversed the call, " +
-	"commit that answer with workerhttp.Respond instead of rejecting the request. It is then not listed."
+const RejectionAdvice = "For the developer: the log's request_failed entry says why a request failed. If the " +
+	"handler rejected it after a decline or a refund, commit that answer with workerhttp.Respond instead. " +
+	"After StepSkipped, the entry names the step and the fix."
 
 // CallInDoubt says which call of the claim is in doubt, when it was made and for which partition. It
 // is untrusted text.
@@ -44,7 +45,13 @@ func (c Claim) CallInDoubt() string {
 		// The claim has the time of its last write, which may be long after the call began.
 		call += ", around or before " + textfmt.Time(c.Since()) + ","
 	}
-	return call + " may or may not have succeeded."
+	call += " may or may not have succeeded."
+
+	if outer := slices.DeleteFunc(steps, func(name string) bool { return !c.containsSteps(name) }); len(outer) > 0 {
+		call += fmt.Sprintf(" Other steps run within %s. Record such a step as done only if all its work is "+
+			"complete, because the handler then skips the rest.", NameSteps(outer))
+	}
+	return call
 }
 
 // NameSteps names steps within a sentence, or returns "" if there are none.

@@ -3,6 +3,7 @@ package pending
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -72,6 +73,11 @@ func (c Claim) PendingSteps() (names []string) {
 		}
 	}
 	return names
+}
+
+// containsSteps reports whether a step's function has begun other steps.
+func (c Claim) containsSteps(name string) bool {
+	return slices.ContainsFunc(c.Steps, func(s worker.Step) bool { return s.Within == name })
 }
 
 // RetryWindow is how long a claim is left to a client that was told to retry. It dwarfs any usual
@@ -174,7 +180,8 @@ func (c Claim) Command(s source.Settings) string {
 		words = append(words, fmt.Sprintf("--attempt=%d", c.Claim.Number))
 	}
 	if steps := c.PendingSteps(); len(steps) > 0 {
-		words = append(words, "--step="+textfmt.ShellWord(steps[0]))
+		innermost := slices.IndexFunc(steps, func(name string) bool { return !c.containsSteps(name) })
+		words = append(words, "--step="+textfmt.ShellWord(steps[max(innermost, 0)]))
 	}
 	if c.Partition != c.DocumentID && !s.Unpartitioned {
 		words = append(words, "--partition-value="+textfmt.ShellWord(c.Partition))

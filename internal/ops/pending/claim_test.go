@@ -82,3 +82,14 @@ func TestClaim_NamesNoIdempotencyKeyThatAMigrationMayHaveChanged(t *testing.T) {
 		require.Equal(t, known, len(claim.KeysInDoubt()) > 0)
 	}
 }
+
+func TestClaim_LeadsToTheInnerOfTwoStepsInDoubt(t *testing.T) {
+	t.Parallel()
+
+	claim := pending.Claim{Key: source.RequestKey("web", "k")}
+	claim.Steps = []worker.Step{{Name: "checkout"}, {Name: "charge", Within: "checkout"}}
+	claim.Claim = &worker.ClaimRecord{Number: 1, Over: true}
+
+	require.Contains(t, claim.Command(source.Settings{}), "--step=charge")
+	require.Regexp(t, `within step "?checkout.*only if all its work`, claim.CallInDoubt())
+}

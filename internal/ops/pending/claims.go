@@ -261,7 +261,7 @@ func (c Claims) entry(claim Claim, by journal.Author) journal.Entry {
 func (c Claims) store(ctx context.Context, e journal.Entry, write func() error) (detail string, err error) {
 	err = c.Log.Do(ctx, e, func(context.Context) error {
 		if err := write(); err != nil {
-			return explainFinding(err)
+			return c.explainFinding(err)
 		}
 
 		detail = e.Detail
@@ -298,7 +298,11 @@ func (c Claims) check(ctx context.Context, claim Claim, found Resolution, partit
 }
 
 // explainFinding says whether a finding that has failed may be stored.
-func explainFinding(err error) error {
+func (c Claims) explainFinding(err error) error {
+	if s := c.Log.Settings; s.OwnedByOther() && errors.Is(err, worker.ErrManifestMismatch) {
+		return reason.Refuse(reason.KeyCollision,
+			"The source belongs to the program %s. Use that program for this. Nothing was changed.", s.Owner())
+	}
 	if _, refused := errors.AsType[*reason.Refusal](err); refused {
 		return err
 	}

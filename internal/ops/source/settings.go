@@ -85,6 +85,9 @@ func (s Settings) Owner() string {
 	return s.Owners[len(s.Owners)-1]
 }
 
+// OwnedByOther reports whether the consumer manifest names another program than this one.
+func (s Settings) OwnedByOther() bool { return s.Owner() != "" && s.Owner() != s.Program }
+
 // NeedsPartition reports whether a lookup needs a partition value in addition to the key.
 func (s Settings) NeedsPartition() bool {
 	return s.Partitioned() && !s.Unpartitioned

@@ -1,9 +1,12 @@
 package app_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -76,6 +79,33 @@ func TestFinerKey_EndsTheConflicts(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestFinerKey_LeavesEarlierConflictsToTheOperator(t *testing.T) {
+	t.Parallel()
+
+	shipping(t, subscriber(), func(t *testing.T, s *apptest.Service) {
+		s.When("m1", "", shipment(1)).ThenCommitted()
+		s.When("m2", "", shipment(2)).ThenDeadLettered(reason.ContentConflict)
+		s.When("m3", "", shipment(3)).ThenDeadLettered(reason.ContentConflict)
+		migrateKey(s, byShipment)
+
+		shown := s.Run("deadletter", "show", "3")
+		require.Contains(t, shown, "changed copy")
+		require.NotContains(t, shown, "become conflicts")
+
+		planned := func(flags ...string) int {
+			file := filepath.Join(t.TempDir(), "plan.jsonl")
+			s.Run(append([]string{"deadletter", "plan", "--file", file}, flags...)...)
+			plan, _ := os.ReadFile(file) // there may be none
+			return bytes.Count(plan, []byte(`"sequence"`))
+		}
+		require.Zero(t, planned())
+		require.Equal(t, 2, planned("--reason", reason.ContentConflict))
+
+		s.Run("deadletter", "reprocess", "3", "--reason=test")
+		s.When("m3", "", shipment(3)).ThenDuplicate()
+	})
 }
 
 func TestFinerKey_IsRolledBack(t *testing.T) {

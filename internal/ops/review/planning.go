@@ -191,6 +191,8 @@ func (r *Reviewer) planned(p Planning, item Item, steps int) (journal.Action, st
 			return "", leftToDecide
 		case len(p.Filter.Reasons) == 0 && obstacleOf(item.DeadLetter, r.settings) == HandlerRejected:
 			return "", leftToDecide
+		case len(p.Filter.Reasons) == 0 && item.Verdict.variant == formerKey: // it may be a changed copy
+			return "", leftToDecide
 		}
 	}
 

@@ -102,7 +102,7 @@ func (r *Reviewer) OfKey(ctx context.Context, l *queue.Message, last int64) ([]i
 		otherID, _ := other.MessageID()
 		sameKey := id != "" && otherID == id || l.DocumentID() != "" && other.DocumentID() == l.DocumentID()
 		samePartition := r.settings.Unpartitioned || source.MayBeSamePartition(l.Partition(), other.Partition())
-		if other.Sequence != l.Sequence && sameKey && samePartition && !r.duplicates(ctx, l, other) {
+		if other.Sequence != l.Sequence && sameKey && samePartition && r.conflict(ctx, l, other) {
 			found = append(found, other.Sequence)
 		}
 	}
@@ -110,18 +110,24 @@ func (r *Reviewer) OfKey(ctx context.Context, l *queue.Message, last int64) ([]i
 	return found, nil
 }
 
-// duplicates reports whether the worker would take one of two messages with the same key for a
-// repeat of the other, as it does if they differ only in formatting.
-func (r *Reviewer) duplicates(ctx context.Context, a, b *queue.Message) bool {
+// conflict reports whether the worker could apply only one of two messages that were dead-lettered
+// with the same key. Their keys may differ since a migration, or their bodies only in formatting.
+func (r *Reviewer) conflict(ctx context.Context, a, b *queue.Message) bool {
 	if queue.SameContent(a, b) {
-		return true
+		return false
 	}
 
 	first, second := r.pipeline.Preview(ctx, a.Received()), r.pipeline.Preview(ctx, b.Received())
-	return first.Admitted && second.Admitted && first.Commit.DocumentID == second.Commit.DocumentID &&
-		first.Commit.PartitionKey() == second.Commit.PartitionKey() &&
-		first.Commit.Fingerprint.Hash == second.Commit.Fingerprint.Hash &&
-		maps.Equal(first.Commit.Route, second.Commit.Route)
+	switch {
+	case !first.Admitted || !second.Admitted:
+		return true
+	case first.Commit.DocumentID != second.Commit.DocumentID:
+		return false
+	}
+
+	return first.Commit.PartitionKey() != second.Commit.PartitionKey() ||
+		first.Commit.Fingerprint.Hash != second.Commit.Fingerprint.Hash ||
+		!maps.Equal(first.Commit.Route, second.Commit.Route)
 }
 
 // storeUnreadable is shown in place of a stored document.

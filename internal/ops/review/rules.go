@@ -25,7 +25,7 @@ type rule struct {
 	obstacle Obstacle
 	// resumable distinguishes the rows of ClaimExpired.
 	resumable bool
-	// variant distinguishes the rows of Conflict and AlreadyApplied.
+	// variant distinguishes the other rows of one kind.
 	variant variant
 	// editable is true if the message can be replaced by a corrected one.
 	editable bool
@@ -71,9 +71,19 @@ var rules = [...]rule{
 		kind:     NeverApplied,
 		first:    journal.Reprocess,
 		editable: true,
-		meaning:  "This message was not applied: nothing is stored under its key.{former key}",
+		meaning:  "This message was not applied: nothing is stored under its key.",
 		advice:   "Reprocess it once the cause has been fixed.",
 		discard:  Offer{Warning: discardsUnapplied},
+	},
+	{
+		kind:     NeverApplied,
+		variant:  formerKey,
+		first:    journal.Reprocess,
+		editable: true,
+		meaning:  "This message was not applied: nothing is stored under its key. {detail}",
+		advice: "Reprocess it if it is a new message. If it is a changed copy of the committed one, " +
+			"reprocessing applies that a second time.",
+		discard: Offer{Warning: discardsUnapplied},
 	},
 	{
 		kind:     NeverApplied,
@@ -414,7 +424,6 @@ func (v Verdict) fill(text, doing string) string {
 		"{reason}", optional(" (%s)", v.Reason),
 		"{cause}", cause,
 		"{detail}", v.Detail,
-		"{former key}", optional(" %s", v.Detail),
 	)
 	return strings.TrimSpace(replacer.Replace(text))
 }

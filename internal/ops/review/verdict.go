@@ -107,6 +107,8 @@ const (
 	closed
 	// ownClaim is InProgress where the attempt is at the dead letter itself, and not at a copy.
 	ownClaim
+	// formerKey is NeverApplied where other content is committed under its key from before a migration.
+	formerKey
 )
 
 func conflictVariant(stored worker.Record, differences []fingerprint.Difference) variant {
@@ -208,6 +210,9 @@ func decide(l *queue.Message, r worker.Result, s source.Settings, now time.Time)
 			v.Kind = KeyForgotten
 		default:
 			v.Obstacle = obstacleOf(l, s)
+			if r.Detail != "" && v.Obstacle == NoObstacle {
+				v.variant = formerKey
+			}
 		}
 	}
 

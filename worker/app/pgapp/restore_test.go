@@ -66,6 +66,7 @@ func TestRestore_ManualListsWhatWasLost(t *testing.T) {
 	f.deliver("kept", `{"id":"a"}`, "erased", `{"id":"b"}`)
 	request("web", "kept request", nil)
 	request("web", "resolved", errNoResponse)
+	request("web", "released", errNoResponse)
 
 	// This record is older than the backup, but its transaction commits later.
 	spanning := f.connect()
@@ -87,6 +88,7 @@ func TestRestore_ManualListsWhatWasLost(t *testing.T) {
 	request("web", "doubt", errNoResponse)
 	f.ok("claims", "resolve", "resolved", "--caller", "web", "--as", "done", "--outcome", `"ch_2"`, "--reason", "seen")
 	request("web", "resolved", nil)
+	f.ok("claims", "resolve", "released", "--caller", "web", "--as", "not-done", "--reason", "not seen")
 	f.ok("erase", "erased", "--execute", "--reason", "asked")
 
 	lost := listLost(t, f.url+"&options=-cdefault_transaction_read_only%3Don", restored)
@@ -96,13 +98,13 @@ func TestRestore_ManualListsWhatWasLost(t *testing.T) {
 	}
 	require.Equal(t, map[string]string{
 		"spanning": "message", "lost": "message", "paid": "request", "event\uFFFD": "request", "resolved": "request",
-		"doubt": "claim", "erased": "changed",
+		"doubt": "claim", "erased": "changed", "released": "released",
 	}, kinds)
 	require.Regexp(t, `web.*charge.*ch_1.*paid`, strings.Join(lost["paid"], " "))
 
 	const calls = 4
 	require.Contains(t, lost["doubt"][calls], "charge")
-	require.Empty(t, lost["resolved"][calls], "the backup has this step")
+	require.Contains(t, lost["resolved"][calls], "ch_2", "the backup has this step in doubt")
 
 	after := startAt(t, restored)
 	after.ok("check")

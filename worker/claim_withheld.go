@@ -29,10 +29,15 @@ func (t *transaction) judgeWithheld(ctx context.Context, res *result) *result {
 		return res
 	}
 
+	log := t.pipeline.config.Logger.With(
+		slog.String("message_id", t.message.MessageID),
+		slog.String("detail", withheld.Error()),
+		slog.String("fix", fixWithheld(withheld)))
+
 	// A call or a statement that has failed may yet succeed, and is retried like any other.
 	unexplained := !freed && alone && u.txState.Err == nil
 	if unexplained && t.mayCallWithheld(res) && ledger.FreeFailed() {
-		t.warnOfWithheld(ctx, "retrying a failed step; a fallback may have replaced it", withheld)
+		log.WarnContext(ctx, "retrying a failed step; a fallback may have replaced it")
 		freed, unexplained = true, false
 	}
 
@@ -41,7 +46,7 @@ func (t *transaction) judgeWithheld(ctx context.Context, res *result) *result {
 		return res
 	}
 
-	t.warnOfWithheld(ctx, "the handler fails while one of its steps is not called", withheld)
+	log.WarnContext(ctx, "the handler fails while one of its steps is not called")
 	if !errors.Is(u.err, withheld) && t.lease.forHandler().Attempt < lastWithheldAttempt {
 		return res.as(res.cause, res.reason, fmt.Sprintf("%s (%v)", res.detail, withheld))
 	}
@@ -59,13 +64,6 @@ func (t *transaction) mayCallWithheld(res *result) bool {
 	waits := outage || res.cause == CauseRetryLater
 
 	return t.pipeline.config.Claim.OnExpired == TakeOver || t.retriedByOperator() && !waits
-}
-
-func (t *transaction) warnOfWithheld(ctx context.Context, text string, withheld error) {
-	t.pipeline.config.Logger.LogAttrs(ctx, slog.LevelWarn, text,
-		slog.String("message_id", t.message.MessageID),
-		slog.String("detail", withheld.Error()),
-		slog.String("fix", fixWithheld(withheld)))
 }
 
 func fixWithheld(withheld error) string {

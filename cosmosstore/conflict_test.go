@@ -350,10 +350,11 @@ func TestParts_MissingRequires404(t *testing.T) {
 			inBubble(t, setup{}, func(e *env) {
 				e.commit(commit("1", `{}`, lines(2)...))
 				e.faults.Add(fault.On(history.ReadDocument).Key("1~part.line-1").Times(tt.times).Before(tt.action))
-				e.faults.Add(fault.On(history.ExecuteBatch).Before(batchResponse(207, 404, 424))) // forces point reads
+				// The first batch reads the record. The failure of the second forces point reads.
+				e.faults.Add(fault.On(history.ExecuteBatch).Nth(2).Before(batchResponse(207, 404, 424)))
 				injected := 1 + tt.times
 				if tt.primary.Kind != fault.None {
-					e.faults.Add(fault.On(history.ExecuteBatch).Nth(2).Before(tt.primary))
+					e.faults.Add(fault.On(history.ExecuteBatch).Nth(3).Before(tt.primary))
 					injected++
 				}
 

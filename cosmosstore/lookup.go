@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -21,17 +22,24 @@ type lookup struct {
 	partition  string
 	documentID string
 	token      string // optional session token that reads must have reached
+	// primaryFirst is true if the inbox record is probably absent, which only the primary can tell.
+	primaryFirst bool
 }
 
 // Find returns the inbox record of a document id, including any missing parts, or
 // [worker.ErrNotFound]. It prefers a separate inbox record and falls back to the first document.
-// Absence is confirmed at the primary, because a replica or region may lag.
+// It asks the primary, because a replica or region may lag. An absent record costs two reads, one
+// for each place where it could be.
 func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.Record, error) {
 	l, err := s.lookup(ctx, partition, documentID)
 	if err != nil {
 		return worker.Record{}, err
 	}
 
+	// Suppose that worker A creates an order and loses its session, and worker B receives the
+	// message as new. Without this read, or with a lagging replica's 404, B's handler would see the
+	// message again, perhaps after A's has seen the next one.
+	l.primaryFirst = true
 	ids := l.conn.layout.recordIDs(documentID)
 	r, err := l.find(ctx, ids)
 	if r.Claim != nil && r.Claim.Released { // the document may carry an earlier record
@@ -43,7 +51,9 @@ func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.
 		return r, err
 	}
 
-	// A replica with other settings may have claimed or committed the message.
+	// Suppose that a deployment turns claims on. New worker A claims the message, charges a card
+	// and loses its session. Old worker B receives the message as new. Its create would not collide
+	// with the claim, so without this read it would charge the card again.
 	separate, separateErr := l.record(ctx, []string{inboxRecordID(documentID)})
 	switch {
 	case separateErr != nil:
@@ -141,11 +151,7 @@ func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
 func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error) {
 	var readErr error
 	for i, id := range ids {
-		found, err := l.get(ctx, id)
-		if stringOf(found.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
-			found, err = l.current(ctx, id)
-		}
-
+		found, err := l.readRecord(ctx, id)
 		switch {
 		case isUncertain(err), isUnconfirmed(err): // another document may carry the record
 			readErr = err
@@ -163,6 +169,28 @@ func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error
 	}
 
 	return nil, readErr
+}
+
+// readRecord reads a document that may carry the inbox record. The document is nil if absent.
+func (l lookup) readRecord(ctx context.Context, id string) (readResult, error) {
+	if l.primaryFirst {
+		found := l.readPrimary(ctx, id)
+		switch {
+		case found.class == done:
+			return found, nil
+		case found.class == absent:
+			return readResult{}, nil
+		case found.response.status == http.StatusTooManyRequests: // replicas share the throughput
+			return readResult{}, l.store.failed(ctx, l.conn, found.result)
+		}
+	}
+
+	// A replica can show the record even if the primary is down, or the key is read-only.
+	found, err := l.get(ctx, id)
+	if stringOf(found.request()[memberState]) == stateClaimed { // a replica's claim may be outdated
+		return l.current(ctx, id)
+	}
+	return found, err
 }
 
 // recordOfOutbox returns the record of the commit that wrote an outbox. The outbox lacks the route

@@ -114,6 +114,56 @@ func TestFind_ReplicaLag(t *testing.T) {
 	}
 }
 
+// requestsOf returns the operations that the account has received during f.
+func (e *env) requestsOf(f func()) (ops []string) {
+	before := len(e.history.Events())
+	f()
+
+	for _, event := range e.history.Events()[before:] {
+		ops = append(ops, event.Op)
+	}
+	return ops
+}
+
+// Every accepted session pays for the lookup of a new message.
+func TestFind_AsksOnlyThePrimary(t *testing.T) {
+	t.Parallel()
+
+	for name, s := range map[string]setup{"embedded": {}, "separate": withInboxRecords(0)} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, s, func(e *env) {
+				e.account.SetLag(cosmosdb.Lag{Frozen: true})
+				e.commit(commit("1", `{}`))
+
+				requests := e.requestsOf(func() {
+					_, err := e.store.Find(e.ctx(), "", "2")
+					require.ErrorIs(e.t, err, worker.ErrNotFound)
+				})
+				require.Equal(e.t, []string{history.ExecuteBatch, history.ExecuteBatch}, requests)
+
+				r, err := e.store.Find(e.ctx(), "", "1")
+				require.NoError(e.t, err)
+				require.NotEmpty(e.t, r.Attempt)
+			})
+		})
+	}
+}
+
+func TestFind_UsesReplicaWhilePrimaryIsDown(t *testing.T) {
+	t.Parallel()
+
+	inBubble(t, setup{}, func(e *env) {
+		e.commit(commit("1", `{}`))
+		e.faults.Add(fault.On(history.ExecuteBatch).Always().Before(fault.Reply(503, 0)))
+
+		_, err := e.store.Find(e.ctx(), "", "1")
+		require.NoError(e.t, err)
+
+		_, err = e.store.Find(e.ctx(), "", "2")
+		isUnavailable(e.t, err)
+	})
+}
+
 func TestFind_Unconfirmed404IsUnavailable(t *testing.T) {
 	for name, a := range map[string]fault.Action{
 		"503": fault.Reply(503, 0), "404/1002": fault.Reply(404, 1002), "a page": badReads["200 with a page"],

@@ -47,7 +47,7 @@ func (l lookup) read(ctx context.Context, id string) readResult {
 //
 // A batch goes to the primary replica in the write region, so its "not found" is authoritative
 // regardless of replica lag. As a POST, it also passes a proxy that breaks GETs. It costs slightly
-// more than a point read, so for a single document it is the last resort.
+// more than a point read, so a document that probably exists is first read from a replica.
 func (l lookup) readBatch(ctx context.Context, ids []string) []readResult {
 	ctx, cancel := limitOperation(withOperation(ctx, opRead))
 	defer cancel()

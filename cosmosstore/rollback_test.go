@@ -121,7 +121,7 @@ func TestRollback_StopsCallInFlight(t *testing.T) {
 	t.Parallel()
 	inBubble(t, setup{options: withRecords}, func(e *env) {
 		e.restartBehind(nonatomic.Proxy{})
-		e.faults.Add(fault.On(history.ReadDocument).Before(fault.Wait(time.Second)))
+		e.faults.Add(fault.On(history.ExecuteBatch).Before(fault.Wait(time.Second)))
 
 		found := make(chan error)
 		go func() {

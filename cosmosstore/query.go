@@ -40,17 +40,17 @@ func (s *Store) Query(ctx context.Context, partition, predicate string, args []a
 	return s.query(ctx, partition, lookup.partitionScope, predicate, args)
 }
 
-// QueryAll is like [Store.Query] for all partitions. It serves [worker.QueryAll].
+// QueryAll is like [Store.Query] for all partitions, but any replica may serve it, so the result
+// may lack the latest commits. It serves [worker.QueryAll].
 func (s *Store) QueryAll(ctx context.Context, predicate string, args []any) (worker.QueryResult, error) {
 	return s.query(ctx, probeID, lookup.containerScope, predicate, args)
 }
 
-// A queryScope is the partitions that a query covers, and how far their primaries have got.
+// A queryScope is the partitions that a query covers.
 type queryScope struct {
-	key          azcosmos.PartitionKey
-	sessionToken string
-	// check returns nil if the session token of a response has reached sessionToken.
-	check func(served string) error
+	key azcosmos.PartitionKey
+	// sessionToken is how far a replica must have got, or nil if any replica will do.
+	sessionToken *string
 }
 
 func (l lookup) partitionScope(ctx context.Context) (queryScope, error) {
@@ -59,14 +59,11 @@ func (l lookup) partitionScope(ctx context.Context) (queryScope, error) {
 		return queryScope{}, l.store.failed(ctx, l.conn, primary.result)
 	}
 
-	token := primary.response.sessionToken
-	check := func(served string) error { return checkReplica(served, token) }
-	return queryScope{l.conn.layout.partitionKey(l.partition), token, check}, nil
+	return queryScope{l.conn.layout.partitionKey(l.partition), &primary.response.sessionToken}, nil
 }
 
-func (l lookup) containerScope(ctx context.Context) (queryScope, error) {
-	tokens, _, err := l.askPrimaries(ctx) // a replica answers for a primary that was not met
-	return queryScope{azcosmos.NewPartitionKey(), tokens.joined(), tokens.check}, err
+func (lookup) containerScope(context.Context) (queryScope, error) {
+	return queryScope{key: azcosmos.NewPartitionKey()}, nil
 }
 
 func (s *Store) query(
@@ -96,14 +93,14 @@ func (s *Store) query(
 	return worker.QueryResult{Documents: documents, Calls: stats.count, Charge: stats.charge}, err
 }
 
-// query returns the results from a replica that has every commit that completed before the call.
+// query returns the results from a replica that has reached the scope's session token.
 func (l lookup) query(
 	ctx context.Context,
 	scope queryScope,
 	predicate string,
 	parameters []sqltext.Parameter,
 ) ([]worker.Read, error) {
-	options := azcosmos.QueryOptions{PageSizeHint: maxQueryDocuments, SessionToken: &scope.sessionToken}
+	options := azcosmos.QueryOptions{PageSizeHint: maxQueryDocuments, SessionToken: scope.sessionToken}
 	for _, p := range parameters {
 		options.QueryParameters = append(options.QueryParameters, azcosmos.QueryParameter{Name: p.Name, Value: p.Value})
 	}
@@ -135,8 +132,8 @@ func (l lookup) queryPages(
 		if err != nil {
 			return nil, l.queryError(ctx, predicate, err)
 		}
-		if ignoresSessionTokens(l.store.requests.consistency()) {
-			if err := scope.check(page.RawResponse.Header.Get(headerSessionToken)); err != nil {
+		if scope.sessionToken != nil && ignoresSessionTokens(l.store.requests.consistency()) {
+			if err := checkReplica(page.RawResponse.Header.Get(headerSessionToken), *scope.sessionToken); err != nil {
 				return nil, err
 			}
 		}

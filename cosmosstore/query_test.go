@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
@@ -54,6 +55,30 @@ func TestQuery_SeesCommitsOfItsPartitionOnly(t *testing.T) {
 		require.Equal(e.t, []string{"second"}, ids("c.status = @1", quoted))
 		require.Equal(e.t, []string{"first"}, ids("ARRAY_CONTAINS(@1, c.number)", []int{1, 7}))
 	})
+}
+
+func TestQueryAll_SendsOnlyItsQuery(t *testing.T) {
+	t.Parallel()
+
+	for _, level := range []string{"Session", "Eventual"} {
+		t.Run(level, func(t *testing.T) {
+			s := setup{account: func(o *cosmosdb.Options) { o.Consistency = level }}
+			inBubble(t, s, func(e *env) {
+				e.commit(commit("1", `{}`))
+				e.commit(commit("2", `{}`))
+
+				list := func() {
+					result, err := e.store.QueryAll(e.ctx(), "true", nil)
+					require.NoError(e.t, err)
+					require.Len(e.t, result.Documents, 2)
+				}
+				require.Equal(e.t, []string{history.QueryDocuments}, e.requestsOf(list))
+
+				e.faults.Add(fault.On(history.QueryDocuments).Before(fault.Throttle(time.Millisecond)))
+				require.Equal(e.t, []string{history.QueryDocuments, history.QueryDocuments}, e.requestsOf(list))
+			})
+		})
+	}
 }
 
 func TestQuery_KeepsForeignDocumentsWithInternalTypes(t *testing.T) {

@@ -49,6 +49,7 @@ func Query[T any](ctx context.Context, m Message, predicate string, args ...any)
 // QueryAll is like [Query] for the documents of every partition, so the request needs none. The
 // predicate alone keeps one caller from seeing another's documents. No commit can depend on other
 // partitions, so it is allowed only in [Committer.Read], as on a Read route of package workerhttp.
+// The result may lack the latest commits, even those of this process.
 func QueryAll[T any](ctx context.Context, m Message, predicate string, args ...any) ([]T, error) {
 	return runQuery[T](ctx, m, (*run).queryAll, predicate, args)
 }

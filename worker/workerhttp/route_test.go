@@ -157,6 +157,7 @@ func TestRead_NeedsAPartitionOnlyToLoad(t *testing.T) {
 
 		s.do("POST /shops/a/users", `{"userId":"ada"}`, key("k1"))
 		s.do("POST /shops/b/users", `{"userId":"bob"}`, key("k2"))
+		time.Sleep(time.Second) // a list comes from a replica, which lags
 
 		var listed []user
 		w := s.do("GET /users", "")

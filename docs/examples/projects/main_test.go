@@ -53,6 +53,8 @@ func TestProjects_HaveIntegerIDsAndAList(t *testing.T) {
 		require.JSONEq(t, "[]", s.WhenRequest("GET /projects", "", token).ThenStatus(200).Body)
 
 		s.WhenRequest("PUT /projects/10", `{"name":"saw"}`, token, "Idempotency-Key: k1").ThenStatus(200)
+		require.Contains(t, s.WhenRequest("GET /projects", "", token).Body, "saw")
+
 		s.WhenRequest("PUT /projects/7", `{"id":7,"name":"ax"}`, token, "Idempotency-Key: k2").ThenStatus(200)
 		s.WhenRequest("PUT /projects/7", `{"id":8,"name":"awl"}`, token, "Idempotency-Key: k3").ThenStatus(400)
 		s.WhenRequest("PUT /projects/x", `{"name":"awl"}`, token, "Idempotency-Key: k4").ThenStatus(400)

@@ -2,6 +2,8 @@ package bench_test
 
 import (
 	"context"
+	"io"
+	"log/slog"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -26,8 +28,7 @@ const (
 	sweepAfter = 10 * time.Second
 )
 
-// start starts the replicas of one side: as processes, or in simulated time as goroutines, whose
-// usage is unknown.
+// start starts the replicas of one side: as processes, or as goroutines, whose usage is unknown.
 func (r *trial) start(s side) (stop func() usage) {
 	var stops []func() usage
 	for range r.workload.replicas {
@@ -105,7 +106,15 @@ func (r *trial) simulateWorker() (stop func() usage) {
 		c.Outbox.SweepAfter = sweepAfter
 	}
 
+	if w.logged {
+		c.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	}
+
 	h := handlers.Named(w.handler, w.outgoing)
+	if w.postgres {
+		return r.startOnPostgres(c, h)
+	}
+
 	counted := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 		r.handlerRuns.Add(1)
 		return h.Handle(ctx, m)

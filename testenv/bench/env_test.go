@@ -229,6 +229,16 @@ func startWorker(
 	store, err := cosmosstore.Open(t.Context(), o)
 	require.NoError(t, err)
 
+	stopWorker := runWorker(t, c, b, store, h)
+	return func() {
+		stopWorker()
+		require.NoError(t, store.Close())
+	}
+}
+
+func runWorker(t *testing.T, c worker.Config, b worker.Broker, store worker.Store, h worker.Handler) (stop func()) {
+	t.Helper()
+
 	w, err := worker.New(c, b, store, h)
 	require.NoError(t, err)
 
@@ -239,6 +249,5 @@ func startWorker(
 	return func() {
 		cancel()
 		require.NoError(t, <-done)
-		require.NoError(t, store.Close())
 	}
 }

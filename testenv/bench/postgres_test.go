@@ -9,6 +9,7 @@ import (
 
 	"github.com/orderworker/orderworker/pgstore"
 	"github.com/orderworker/orderworker/testenv/postgres"
+	"github.com/orderworker/orderworker/worker"
 )
 
 const (
@@ -63,6 +64,19 @@ func (d *database) url() string { return postgres.Via(d.server.URL(), d.proxy.Ad
 func (d *database) exec(t *testing.T, sql string, args ...any) {
 	_, err := d.direct.Pool().Exec(t.Context(), sql, args...)
 	require.NoError(t, err)
+}
+
+// startOnPostgres starts a worker in this process.
+func (r *trial) startOnPostgres(c worker.Config, h worker.Handler) (stop func() usage) {
+	store, err := pgstore.Open(r.t.Context(), pgstore.Options{URL: pgstore.URL(r.database.url()), MaxConns: poolSize})
+	require.NoError(r.t, err)
+
+	stopWorker := runWorker(r.t, c, worker.NewBroker(r.newClient, source), store, h)
+	return func() usage {
+		stopWorker()
+		require.NoError(r.t, store.Close())
+		return usage{}
+	}
 }
 
 // verify checks that each message has one order and one inbox record.

@@ -33,10 +33,17 @@ type result struct {
 	handlerRuns float64
 	requests    float64 // round trips to the store
 	charge      float64 // request units
+	allocations float64 // only from [trial.count]
 }
 
 // measure runs a trial and verifies its outcome.
 func measure(t *testing.T, n network, w workload, s side) result {
+	t.Helper()
+	return runTrial(t, n, w, func(r *trial) result { return r.drain(s) })
+}
+
+// runTrial is [measure] with any way to drain the backlog.
+func runTrial(t *testing.T, n network, w workload, drain func(*trial) result) result {
 	t.Helper()
 
 	r := &trial{env: newEnv(t, n, w.sessionLength > 0), workload: w}
@@ -55,7 +62,7 @@ func measure(t *testing.T, n network, w workload, s side) result {
 	require.NoError(t, r.Account.LimitThroughput(w.throughput))
 	setupEvents := len(r.History.Events())
 
-	res := r.drain(s)
+	res := drain(r)
 	r.verify()
 
 	for _, e := range r.History.Events()[setupEvents:] {
@@ -177,13 +184,16 @@ func (r *trial) drain(s side) (res result) {
 	stop := r.start(s)
 	defer func() { res.usage = stop() }()
 
-	w := r.workload
-	res.rate = r.steadyRate(w.messages, r.finished)
+	res.rate = r.steadyRate(r.workload.messages, r.finished)
+	r.awaitDrained()
+	return res
+}
 
-	// Outboxes are deleted after their messages are sent.
+// awaitDrained waits until all work is done. Outboxes are deleted after their messages are sent.
+func (r *trial) awaitDrained() {
+	w := r.workload
 	r.await(func() bool { return r.finished() >= w.messages })
 	r.await(func() bool { return len(r.Stored()) <= w.entities()+w.messages*w.documents })
-	return res
 }
 
 // steadyRate measures the rate while finished rises from 10% to 90% of total. That excludes

@@ -73,9 +73,6 @@ func (p *requestPolicy) Do(req *policy.Request) (*http.Response, error) {
 
 	resp, err := req.Next()
 	r := resultOf(opCreate, resp, err)
-	if r.response.status == http.StatusTooManyRequests {
-		erasable.Throttled(ctx)
-	}
 
 	mayHaveHappened := op.writes() && (r.class == done || r.class == ambiguous || r.class == unexpected)
 	if c, ok := ctx.Value(statsKey{}).(*requestStats); ok {

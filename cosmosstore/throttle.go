@@ -11,8 +11,8 @@ import (
 	"github.com/orderworker/orderworker/internal/pace"
 )
 
-// throttlePolicy repeats a worker's throttled requests at the pace of its replica. azcore would
-// send each three more times regardless of the others, and then fail.
+// throttlePolicy reports throttled requests to their tracker, and repeats them at its pace. azcore
+// would send each three more times regardless of the others, and then fail.
 type throttlePolicy struct{}
 
 // Do implements policy.Policy.

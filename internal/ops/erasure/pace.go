@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/backoff"
-	"github.com/orderworker/orderworker/internal/erasable"
+	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -115,11 +115,15 @@ func (p *pacer) attempt(ctx context.Context, s step, began time.Time) (throttled
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 
+	// The store repeats a throttled request, so the step's error would come too late, or never. The
+	// step takes no ticks from this pacer, which would use up the throughput.
 	var notified atomic.Bool
-	err = s.do(erasable.OnThrottle(ctx, func() {
+	listener := &pace.Pacer{OnThrottle: func() {
 		notified.Store(true)
 		p.slowDown(began)
-	}))
+	}}
+
+	err = s.do(pace.Urgent(listener.WithTracker(ctx)))
 	return notified.Load(), err
 }
 

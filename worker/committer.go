@@ -12,6 +12,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"github.com/orderworker/orderworker/internal/body"
+	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/worker/identity"
 	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/exchange"
@@ -112,8 +113,12 @@ func (c *Committer) Run(ctx context.Context) {
 	defer c.Close()
 
 	c.pipeline.leases.grace.Start()
+
+	// The pacer of requests refuses those that it cannot serve at once. Like a worker's backlog, the
+	// relay has another, so that it gives way to them instead of filling their queue.
 	relay := outboxRelay{
 		outboxes:    c.pipeline.outboxes,
+		pacer:       &pace.Pacer{OnThrottle: c.pipeline.pacer.OnThrottle},
 		concurrency: c.pipeline.config.Concurrency,
 		observe:     c.observers.observe,
 		oldest:      &unsentAge{},

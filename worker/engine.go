@@ -149,6 +149,7 @@ func (e *engine) tryStore(ctx context.Context, calls func(context.Context) error
 func (e *engine) Relay(ctx context.Context) {
 	relay := outboxRelay{
 		outboxes:    e.pipeline.outboxes,
+		pacer:       e.pipeline.pacer,
 		concurrency: e.pipeline.config.Concurrency,
 		observe:     e.observers.observe,
 		oldest:      &e.unsent,

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/orderworker/orderworker/internal/backoff"
+	"github.com/orderworker/orderworker/internal/pace"
 )
 
 const (
@@ -35,12 +36,17 @@ const (
 	// that lists no more than outageListing outboxes.
 	outageSweeps  = 4
 	outageListing = 5000
+	// A relay that meets others before it has sent one in crowdedShare of its outboxes is one of many.
+	// That matters from costlyListing outboxes on, whose listing costs about 100 request units.
+	crowdedShare  = 6
+	costlyListing = 500
 )
 
 // An outboxRelay sends the messages that no delivery sent. It does not need the incoming message,
 // which may have expired, been purged, or been completed during a destination outage.
 type outboxRelay struct {
 	outboxes    *outboxes
+	pacer       *pace.Pacer
 	concurrency int
 	observe     func(Event)
 	oldest      *unsentAge
@@ -60,13 +66,17 @@ func (r outboxRelay) run(ctx context.Context) {
 
 // sweep sends the idle outboxes and reports those that remain.
 func (r outboxRelay) sweep(ctx context.Context) *outboxSweep {
-	s := &outboxSweep{relay: r}
+	s := &outboxSweep{relay: r, began: time.Now(), slots: make(chan struct{}, r.concurrency)}
 	s.sends.SetLimit(sendsPerSlot * r.concurrency)
+
+	// The listing needs no tick, because it reads on only as its outboxes are sent. Its 429s must
+	// not slow the replica: it visits every physical partition, so any hot one would cause them.
+	listing := pace.Urgent(r.pacer.WithTracker(ctx))
 
 	var window []Unsent
 	size := 0
 	after := r.outboxes.config.SweepAfter
-	for u, err := range r.scan(ctx) {
+	for u, err := range r.scan(listing) {
 		if ctx.Err() != nil {
 			break
 		}
@@ -145,11 +155,17 @@ func (r outboxRelay) overdue(ctx context.Context, idle time.Duration, wanted fun
 
 // An outboxSweep is one pass of a relay over the store.
 type outboxSweep struct {
-	relay     outboxRelay
-	sends     errgroup.Group
+	relay outboxRelay
+	began time.Time
+	sends errgroup.Group
+	// An outbox holds a slot until it is taken up. There are as many as for messages, so that two
+	// backlogs get equal shares of the ticks.
+	slots     chan struct{}
 	remaining outboxBacklog
-	// sent and skipped are true once an outbox was sent, or left to another relay without a try.
-	sent, skipped atomic.Bool
+	sent      atomic.Int64
+	// paced and skipped are true once an outbox has waited for a tick, or was left to another relay
+	// without a try.
+	paced, skipped atomic.Bool
 	// listed counts the outboxes found, and outage is true if a destination of one was down.
 	listed int
 	outage bool
@@ -158,10 +174,17 @@ type outboxSweep struct {
 // pause returns the mean wait before the next sweep.
 func (s *outboxSweep) pause() time.Duration {
 	every := s.relay.outboxes.config.SweepEvery
+	sent := int(s.sent.Load())
+	outdated := s.skipped.Load() || time.Since(s.began) >= s.relay.outboxes.config.SweepAfter
+	crowded := s.skipped.Load() && sent*crowdedShare < s.listed
+
 	switch {
-	case s.skipped.Load() && s.sent.Load():
-		// A new listing shows what the others have left. A relay that sent nothing waits, so a
-		// stale listing cannot make it spin.
+	case crowded && s.paced.Load() && s.listed >= costlyListing:
+		// The others can use all the throughput, and another listing would only take some of it.
+		return every
+	case outdated && sent > 0:
+		// A new listing shows what the others have left, and what has become due during a long
+		// sweep. A relay that sent nothing waits, so a stale listing cannot make it spin.
 		return 0
 	case s.outage:
 		// The replicas can share a backlog only if they notice the recovery at about the same time.
@@ -202,23 +225,50 @@ func (s *outboxSweep) send(ctx context.Context, u Unsent, lost *atomic.Int64) er
 	if err := r.outboxes.dispatcher.Blocked(u.destinations()); err != nil {
 		return err
 	}
-	if lost.Load() >= maxLostRaces {
-		s.skipped.Store(true)
-		return nil
-	}
 
-	sent, err := r.outboxes.relay(ctx, u)
-	if _, moved := errors.AsType[*StateMovedError](err); moved {
-		lost.Add(1)
-		return nil
+	ctx = r.pacer.WithTracker(ctx)
+	taken, ok, err := s.takeUp(ctx, u, lost)
+	if !ok {
+		return err
 	}
-	if err != nil {
+	if err := r.outboxes.sendAndMark(ctx, taken); err != nil {
 		return err
 	}
 
-	s.sent.Store(true)
-	r.observe(Event{Kind: EventRelayed, DocumentID: sent.DocumentID, Messages: len(sent.Messages)})
+	s.sent.Add(1)
+	r.observe(Event{Kind: EventRelayed, DocumentID: taken.DocumentID, Messages: len(taken.Messages)})
 	return nil
+}
+
+// takeUp waits for the pacer's tick, and then takes u up. An outbox that waits is thus still free
+// for other relays, and a stop leaves it as it was.
+func (s *outboxSweep) takeUp(ctx context.Context, u Unsent, lost *atomic.Int64) (taken Unsent, ok bool, err error) {
+	s.slots <- struct{}{}
+	defer func() { <-s.slots }()
+
+	abandoned := func() bool { return ctx.Err() != nil || lost.Load() >= maxLostRaces }
+	if !abandoned() {
+		s.awaitTick(ctx, u)
+	}
+	if abandoned() {
+		s.skipped.Store(true)
+		return u, false, nil
+	}
+
+	taken, err = s.relay.outboxes.takeUp(ctx, u)
+	if _, moved := errors.AsType[*StateMovedError](err); moved {
+		lost.Add(1)
+		return u, false, nil
+	}
+	return taken, err == nil, err
+}
+
+// awaitTick waits until a throttled store has room for u, or ctx ends.
+func (s *outboxSweep) awaitTick(ctx context.Context, u Unsent) {
+	if tick := pace.From(ctx).Start(u.Partition); tick != nil {
+		s.paced.Store(true)
+		awaitTick(ctx, openGate{}, tick)
+	}
 }
 
 // size returns the bytes of the messages that u holds.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/causelink"
 	"github.com/orderworker/orderworker/internal/messagejson"
+	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/internal/dispatch"
 )
@@ -113,23 +114,21 @@ func (o *outboxes) toSend(ctx context.Context, c *Commit, replyTo string, res *r
 	return o.pending(ctx, *c, replyTo)
 }
 
-// relay implements [Pipeline.Relay].
-func (o *outboxes) relay(ctx context.Context, u Unsent) (Unsent, error) {
-	u, err := o.takeUpAndSend(ctx, u)
-	if err != nil {
-		return u, err
-	}
-	return u, o.markSent(ctx, &u)
-}
-
-func (o *outboxes) takeUpAndSend(ctx context.Context, u Unsent) (Unsent, error) {
+// takeUp reserves an outbox, and returns it with the messages that are due. After an error it
+// returns u.
+func (o *outboxes) takeUp(ctx context.Context, u Unsent) (Unsent, error) {
 	taken, err := callStore(ctx, o.calls, func(ctx context.Context) (Unsent, error) { return o.store.TakeUp(ctx, u) })
 	if err != nil {
 		return u, err
 	}
+	return taken.due(""), nil
+}
 
-	taken = taken.due("")
-	return taken, o.send(ctx, taken)
+func (o *outboxes) sendAndMark(ctx context.Context, u Unsent) error {
+	if err := o.send(ctx, u); err != nil {
+		return err
+	}
+	return o.markSent(ctx, &u)
 }
 
 // send sends an outbox. After a failure it stores the cause and the remaining messages, so healthy
@@ -202,7 +201,8 @@ func (o *outboxes) markSent(ctx context.Context, sent *Unsent) error {
 		return nil
 	}
 
-	_, err := callStore(context.WithoutCancel(ctx), o.calls, func(ctx context.Context) (struct{}, error) {
+	// Waiting for a tick could outlast the call or a stop, and the messages would be sent again.
+	_, err := callStore(pace.Urgent(context.WithoutCancel(ctx)), o.calls, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, o.store.Sent(ctx, *sent)
 	})
 	if len(sent.Left) == 0 {

@@ -72,8 +72,11 @@ func (s *sending) resend(ctx context.Context, c *Commit, replyTo string) (*Unsen
 		return nil, err
 	}
 
-	sent, err := s.outboxes.takeUpAndSend(ctx, *u)
-	return &sent, err
+	taken, err := s.outboxes.takeUp(ctx, *u)
+	if err != nil {
+		return nil, err
+	}
+	return &taken, s.outboxes.send(ctx, taken)
 }
 
 // markSent records in the store what was sent. Until then the relay may send it again.

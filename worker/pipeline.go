@@ -285,5 +285,9 @@ func (p *Pipeline) find(ctx context.Context, partition, documentID string) (Reco
 // messages and records the result. It returns a [StateMovedError] if the outbox has changed since
 // it was read.
 func (p *Pipeline) Relay(ctx context.Context, u Unsent) (Unsent, error) {
-	return p.outboxes.relay(ctx, u)
+	u, err := p.outboxes.takeUp(ctx, u)
+	if err != nil {
+		return u, err
+	}
+	return u, p.outboxes.sendAndMark(ctx, u)
 }

@@ -2,6 +2,7 @@
 //
 // After a 429, messages wait for a tick before their handler runs. They hold no claim then, and no
 // timeout is running. Work that has begun is never held up, unless its own request is throttled.
+// The relay's outboxes wait in the same queue, before they are taken up.
 // A client's request waits only briefly for its tick, and is refused if that does not come.
 //
 // The worker puts a [Tracker] into the context of each message, and the store reports to it.

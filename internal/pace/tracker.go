@@ -24,8 +24,8 @@ const (
 // repeatBackoff applies if the store's hint is shorter.
 var repeatBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: time.Second}
 
-// A Tracker connects the store requests of one message, request or probe to a [Pacer]. A nil
-// Tracker is never paced, and its throttled requests are left to the store's client.
+// A Tracker connects the store requests of one message, outbox, request or probe to a [Pacer]. A
+// nil Tracker is never paced, and its throttled requests are left to the store's client.
 type Tracker struct {
 	pacer *Pacer
 

@@ -6,17 +6,31 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// backlogRelayed is a time by which the relays have found the outboxes that the bursts have left.
+const backlogRelayed = 3 * time.Minute
+
 // applyThroughput limits the store's request units per second in some scenarios with store faults.
 // A burst then needs several seconds, or at the lowest limit more than a store timeout.
 func (d dice) applyThroughput(s *scenario) {
 	if s.randomStoreFaults() && d.percent(40) {
 		s.throughput = oneOf(d, 20, 50, 200)
 	}
+	if s.throttlesRelay() {
+		s.incidents = append(s.incidents, incident{kind: destinationOutage, length: bursts * burstEvery})
+	}
 }
 
-// limitThroughput applies the limit for as long as there are faults.
+// throttlesRelay reports whether the bursts meet a destination outage, and the relays then have to
+// send their outboxes within the limit.
+func (f features) throttlesRelay() bool { return f.throughput > 0 && f.outbox && f.brokerFaults }
+
+// limitThroughput applies the limit for as long as there are faults, or a backlog to relay.
 func (w *world) limitThroughput() (ends *time.Timer) {
 	require.NoError(w.t, w.account.LimitThroughput(w.throughput))
 
-	return time.AfterFunc(recoveryTime, func() { _ = w.account.LimitThroughput(0) })
+	length := recoveryTime
+	if w.throttlesRelay() {
+		length = backlogRelayed
+	}
+	return time.AfterFunc(length, func() { _ = w.account.LimitThroughput(0) })
 }

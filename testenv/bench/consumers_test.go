@@ -60,6 +60,7 @@ func (w workload) loopConfig() loop.Config {
 		Writers:       w.writers(),
 		SessionLength: w.sessionLength,
 		Outgoing:      w.outgoing,
+		Relay:         w.relay,
 		Log:           w.logged,
 	}
 }

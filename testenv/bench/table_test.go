@@ -109,7 +109,7 @@ func (p pair) ratio() float64 { return p.worker.rate / p.baseline.rate }
 // measureBaseline measures the loop, or the worker on the easier workload that w is compared with.
 func measureBaseline(t *testing.T, n network, w workload) result {
 	switch {
-	case w.relay:
+	case w.relay && w.throughput == 0:
 		w.relay = false
 	case w.inbox > 0:
 		w.inbox = 1000

@@ -41,7 +41,8 @@ type workload struct {
 	groupCommit bool
 	logged      bool // one log line per message
 	throughput  int  // of the store in RU/s, or 0 for no limit
-	// relay finds the backlog committed but unsent, and is compared with the worker's intake.
+	// relay finds the backlog committed but unsent. Unless it is throttled, it is compared with the
+	// worker's intake.
 	relay bool
 	// postgres stores the messages in PostgreSQL instead of Cosmos DB.
 	postgres bool
@@ -119,6 +120,10 @@ func workloads() []workload {
 	}
 
 	all = append(all,
+		workload{
+			name: "relay-throttled", messages: 1600, handler: "send", relay: true, throughput: 2000,
+			documents: 1, outgoing: 1,
+		},
 		workload{name: "pg-tx", postgres: true, messages: 640, handler: "pg-tx", trips: 3},
 		workload{name: "pg-queue", postgres: true, messages: 1600, handler: "pg-queue", trips: 1},
 		workload{

@@ -1,18 +1,30 @@
 package worker_test
 
 import (
+	"context"
 	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/internal/fixture/simulation"
+	"github.com/orderworker/orderworker/testenv"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/reason"
+	"github.com/orderworker/orderworker/worker/storetest"
 )
 
 func TestReceiver_ReplacedAfterUnrecoverableDetach(t *testing.T) {
@@ -273,4 +285,127 @@ func TestReceiver_DoesNotWaitForFullBatch(t *testing.T) {
 		require.Equal(e, 1, e.maxDeliveries())
 		e.stop(w)
 	})
+}
+
+// azidentity includes the whole identity endpoint response in its error. The test sets environment
+// variables, so it cannot run in parallel.
+func TestBroker_RedactsIdentityResponse(t *testing.T) {
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = io.WriteString(w, "line one\nplanted-s3cr3t\nline three")
+	}))
+	defer endpoint.Close()
+
+	t.Setenv("IDENTITY_ENDPOINT", endpoint.URL)
+	t.Setenv("IDENTITY_HEADER", "header")
+	credential, err := azidentity.NewManagedIdentityCredential(&azidentity.ManagedIdentityCredentialOptions{
+		ClientOptions: azcore.ClientOptions{Retry: policy.RetryOptions{MaxRetries: -1}},
+	})
+	require.NoError(t, err)
+
+	env, err := testenv.New(testenv.Options{})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, env.Close()) }()
+
+	dial := func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) { return env.Dial(ctx) }
+	broker := worker.NewBroker(func() (*azservicebus.Client, error) {
+		return azservicebus.NewClient("embedded.example", credential, &azservicebus.ClientOptions{
+			NewWebSocketConn: dial, RetryOptions: azservicebus.RetryOptions{MaxRetries: -1},
+		})
+	}, "orders")
+
+	logs := &logBuffer{}
+	w, err := worker.New(worker.Config{Logger: slog.New(slog.NewJSONHandler(logs, nil))}, broker, storetest.NewMem(),
+		worker.HandlerFunc(order))
+	require.NoError(t, err)
+
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() { done <- w.Run(ctx) }()
+
+	detail := func() string {
+		for _, p := range w.Health().Problems {
+			if p.Part == "broker" {
+				return p.Detail
+			}
+		}
+		return ""
+	}
+
+	require.Eventually(t, func() bool { return detail() != "" && detail() != "the broker has not responded yet" },
+		time.Minute, 10*time.Millisecond)
+	problem := detail()
+	rec := httptest.NewRecorder()
+	w.HealthHandler().ServeHTTP(rec, httptest.NewRequest(http.MethodGet, "/readyz", nil))
+	stop()
+	require.NoError(t, <-done)
+	require.Contains(t, problem, "cannot acquire a token")
+	require.Contains(t, problem, "503")
+	require.NotContains(t, problem, "Data Receiver", "a role is not the cause")
+
+	for _, text := range []string{problem, rec.Body.String(), logs.String()} {
+		require.NotContains(t, text, "s3cr3t")
+		require.NotContains(t, text, "line one")
+	}
+
+	require.Contains(t, logs.String(), "cannot acquire a token")
+}
+
+func TestHealth_ReportsRefusedConnections(t *testing.T) {
+	t.Parallel()
+
+	tests := []struct {
+		name    string
+		atStart bool
+		handle  worker.HandlerFunc
+	}{
+		{"from the start", true, nil},
+		{"while idle", false, nil},
+		{"with messages in flight", false, pausing(3 * time.Minute)},
+	}
+
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			bubble(t, servicebus.Queue{}, func(e *env) {
+				g := &gate{e: e}
+				if tt.handle != nil {
+					e.handler = tt.handle
+				}
+
+				g.shut.Store(tt.atStart)
+				start := e.startWithBroker
+				if !tt.atStart {
+					start = e.startWarmWithBroker
+				}
+
+				w := start(worker.Config{HandlerTimeout: 5 * time.Minute}, worker.NewBroker(g.client, "orders"))
+				if !tt.atStart {
+					e.await(time.Minute, "ready", func() bool { return w.Health().Ready })
+					e.sendOrders("o-", 5)
+					time.Sleep(11 * time.Second)
+					g.shut.Store(true)
+					e.broker.DropConnections()
+				}
+
+				time.Sleep(10 * time.Second)
+				require.Equal(e, 503, probeStatus(w, "/readyz"))
+				require.Equal(e, []string{"broker"}, unreadyParts(w.Health()))
+
+				lines := e.logs.lines("not_ready")
+				require.Len(e, lines, 1)
+				require.Contains(e, lines[0]["detail"], "cannot be reached")
+				require.NotContains(e, lines[0]["detail"], "lost")
+
+				time.Sleep(20 * time.Minute)
+				require.Equal(e, []string{"broker"}, unreadyParts(w.Health()), "still not ready")
+				require.Len(e, e.logs.lines("not_ready"), 1, "one log line per incident")
+
+				g.shut.Store(false)
+				e.await(time.Minute, "ready again", func() bool { return w.Health().Ready })
+				e.await(10*time.Minute, "drained", e.drained)
+				require.Len(e, e.logs.lines("not_ready"), 1)
+				e.stop(w)
+			})
+		})
+	}
 }

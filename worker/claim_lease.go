@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/internal/drain"
+	"github.com/orderworker/orderworker/worker/internal/grace"
 	"github.com/orderworker/orderworker/worker/internal/steps"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
@@ -224,3 +226,21 @@ func (l *lease) takeUsage() (spent cost, stuck <-chan struct{}) {
 	l.cost = cost{}
 	return spent, l.stuck
 }
+
+const lapsedInOutage = "The claim may have expired during a store outage, and its holder may still renew it."
+
+// graceOwner lets package app give a worker and a committer one grace period.
+type graceOwner = grace.Owner
+
+// A leaseGrace applies the grace period after a store outage to store calls and claims.
+type leaseGrace struct{ *grace.Period }
+
+// note restarts the period if a store call that was made under ctx has met an outage.
+func (g leaseGrace) note(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNotFound) && classify(err).outage() {
+		g.Extend()
+	}
+}
+
+// covers reports whether a claim's lease has lapsed while its holder may still renew it.
+func (g leaseGrace) covers(c *ClaimRecord) bool { return c != nil && c.Lease > 0 && g.Active() }

@@ -3,10 +3,12 @@ package worker_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/worker"
@@ -439,5 +441,64 @@ func TestClaim_LostTakeoverWaitsForTheNextTry(t *testing.T) {
 
 		require.Equal(c, worker.CauseInProgress, r.Cause)
 		require.Empty(c, c.runs)
+	})
+}
+
+func TestClaimConfig_WarnsWhereOnceMayCallTwice(t *testing.T) {
+	t.Parallel()
+
+	plain, takeOver := booking(1), worker.ClaimConfig{Lease: lease, OnceOnly: true}
+	routes := func(pay, cancel worker.Handler) worker.Handler {
+		handlers := map[string]worker.Handler{"Pay": pay, "Cancel": cancel}
+		return worker.Route(worker.BySubject, handlers, worker.RejectUnknown)
+	}
+
+	for _, tt := range []struct {
+		config  worker.ClaimConfig
+		handler worker.Handler
+		want    string
+	}{
+		{worker.ClaimConfig{}, plain, ""},
+		{worker.ClaimConfig{Lease: lease}, plain, ""},
+		{worker.ClaimConfig{OnceOnly: true}, plain, "Claim.Lease"},
+		{worker.ClaimConfig{Reconciler: doneReconciler{}}, plain, "Claim.Lease"},
+		{worker.ClaimConfig{Lease: lease, OnceOnly: true, OnExpired: worker.Intervene}, plain, ""},
+		{worker.ClaimConfig{Lease: lease, OnceOnly: true, Reconciler: doneReconciler{}}, plain, ""},
+		{takeOver, plain, "no reconciler"},
+		{takeOver, routes(plain, plain), "no reconciler"},
+		{takeOver, worker.Unclaimed(plain), "no reconciler"}, // the calls are then those of requests
+		{takeOver, worker.Wrap(reconciling{}, plain), ""},
+		{takeOver, routes(reconciling{}, worker.Unclaimed(plain)), ""},
+		{takeOver, routes(reconciling{}, plain), `["Cancel"]`},
+	} {
+		if tt.want == "" {
+			require.NoError(t, tt.config.Warning(tt.handler))
+		} else {
+			require.ErrorContains(t, tt.config.Warning(tt.handler), tt.want)
+		}
+	}
+}
+
+func TestClaim_SlowRunYieldsTurnAfterUnprotectedRead(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		p := b.replica(b.charging(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			if m.MessageID == "slow" {
+				_, _ = worker.ReadUnprotected(ctx, m, "rates")
+				time.Sleep(110 * time.Second)
+			}
+			return worker.Apply(setBalance(m.MessageID, 1)), nil
+		}))
+
+		var all sync.WaitGroup
+		defer all.Wait()
+		for _, id := range []string{"slow", "a"} {
+			all.Go(func() { assert.Equal(b, worker.Created, p.Process(b.Context(), bankMessage(id, `{}`)).Judgement) })
+			synctest.Wait()
+		}
+
+		time.Sleep(10 * time.Second)
+		require.NotNil(b, b.stored("a"))
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -243,4 +244,174 @@ func TestCommitter_RefusalYieldsToAConcurrentCommit(t *testing.T) {
 			require.Equal(t, worker.Response{Outcome: []byte("1"), Repeated: true}, got, name)
 		})
 	}
+}
+
+// An abandonedStore grants one claim and never responds to another.
+type abandonedStore struct {
+	*storetest.Mem
+
+	claims atomic.Int64
+}
+
+func (s *abandonedStore) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+	if s.claims.Add(1) > 1 {
+		return worker.Outcome{}, &worker.UnavailableError{Cause: errors.New("closed")}
+	}
+	return s.Mem.Claim(ctx, c)
+}
+
+func TestCommitter_CloseEndsBackgroundWork(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		store := &abandonedStore{Mem: storetest.NewMem()}
+		c, err := worker.NewCommitter(worker.Config{Claim: worker.ClaimConfig{Lease: time.Minute}}, store)
+		require.NoError(t, err)
+
+		_, err = c.Commit(t.Context(), requestWithKey("k"), returning(worker.Effects{}, errors.New("declined")))
+		require.Error(t, err)
+
+		before := store.claims.Load()
+		time.Sleep(time.Hour)
+		require.Greater(t, store.claims.Load(), before, "the release is repeated without Run")
+
+		c.Close()
+		synctest.Wait()
+		before = store.claims.Load()
+		time.Sleep(time.Hour)
+		require.Equal(t, before, store.claims.Load())
+	})
+}
+
+func TestCommitter_CloseStoresTheStepThatAnOutageHasLeft(t *testing.T) {
+	t.Parallel()
+
+	withClaims(t, worker.Intervene, func(b *bank) {
+		holder := b.committer()
+		_, err := holder.Commit(b.Context(), bankRequest(), b.interruptedTopUp(func() { b.storeOutage(time.Hour) }))
+		require.ErrorIs(b, err, worker.ErrUncommittedCall)
+
+		b.env.Services.Faults.Clear()
+		holder.Close()
+
+		time.Sleep(10 * time.Minute)
+		_, err = b.committer().Commit(b.Context(), bankRequest(), b.topUp(nil))
+		require.NoError(b, err)
+		b.requireOneTopUp()
+	})
+}
+
+// A lateStore applies its first commit although it reports a lost race, as when the write of a group
+// lands after its members have run again.
+type lateStore struct {
+	*storetest.Mem
+
+	commits int
+}
+
+func (s *lateStore) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
+	o, err := s.Mem.Commit(ctx, c)
+
+	s.commits++
+	if s.commits == 1 {
+		return worker.Outcome{}, &worker.StateMovedError{Document: "a", Cause: errors.New("changed")}
+	}
+	return o, err
+}
+
+func TestCommitter_OwnLateWriteIsNoRepeat(t *testing.T) {
+	t.Parallel()
+	committer, err := worker.NewCommitter(worker.Config{}, &lateStore{Mem: storetest.NewMem()})
+	require.NoError(t, err)
+
+	for _, repeated := range []bool{false, true} {
+		response, err := committer.Commit(t.Context(), requestWithKey("k"), returning(worker.Effects{Outcome: []byte(`1`)}, nil))
+		require.NoError(t, err)
+		require.Equal(t, worker.Response{Outcome: []byte(`1`), Repeated: repeated}, response)
+	}
+}
+
+func digestRequest(digest, body string) worker.Request {
+	r := ticketRequest("k")
+	r.Digest = []byte(digest)
+	r.Body = []byte(body)
+	return r
+}
+
+func TestCommitter_ComparesDigestInPlaceOfBody(t *testing.T) {
+	t.Parallel()
+
+	elsewhere := digestRequest("d", "{}")
+	elsewhere.Operation += "/cancel"
+
+	for name, c := range map[string]struct {
+		first, second worker.Request
+		repeated      bool
+	}{
+		"another boundary":     {digestRequest("d", "--aaa\xff"), digestRequest("d", "--bbb\xff"), true},
+		"another time":         {digestRequest("d", `{"at":1}`), digestRequest("d", `{"at":2}`), true},
+		"no body":              {digestRequest("d", ""), digestRequest("d", "{}"), true},
+		"another digest":       {digestRequest("d", "{}"), digestRequest("e", "{}"), false},
+		"another operation":    {digestRequest("d", "{}"), elsewhere, false},
+		"digest added":         {digestRequest("", "{}"), digestRequest("d", "{}"), false},
+		"digest added to none": {digestRequest("", ""), digestRequest("d", ""), false},
+		"digest dropped":       {digestRequest("d", "{}"), digestRequest("", "{}"), false},
+		"body as digest":       {digestRequest("", "{}"), digestRequest("{}", ""), false},
+		"digest as body":       {digestRequest("{}", ""), digestRequest("", "{}"), false},
+	} {
+		for _, content := range []admission.Content{admission.Object, admission.Bytes} {
+			config := worker.Config{Admission: admission.Config{Content: content}}
+			committer := ticketCommitter(t, config, storetest.NewMem())
+			_, err := committer.Commit(t.Context(), c.first, nextTicket)
+			require.NoError(t, err, name)
+
+			response, err := committer.Commit(t.Context(), c.second, nextTicket)
+			if !c.repeated {
+				require.ErrorIs(t, err, worker.ErrKeyReused, name)
+				continue
+			}
+
+			require.NoError(t, err, name)
+			require.Equal(t, worker.Response{Outcome: []byte("1"), Repeated: true}, response, name)
+		}
+	}
+}
+
+func TestCommitter_DigestLeavesTheBodyToTheHandler(t *testing.T) {
+	t.Parallel()
+
+	commit := func(partition, body string) (worker.Message, error) {
+		committer, err := worker.NewCommitter(worker.Config{Admission: admission.Config{
+			Partition: admission.MustParsePartitionSource(partition),
+			Body:      admission.BodyOptions{MaxBytes: 40},
+		}}, storetest.NewMem())
+		require.NoError(t, err)
+
+		var seen worker.Message
+		_, err = committer.Commit(t.Context(), digestRequest("d", body),
+			worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
+				seen = m
+				return worker.Effects{Outcome: []byte("1")}, nil
+			}))
+		return seen, err
+	}
+
+	for _, body := range []string{"a=1&b=2", " ", "\xff\x00", "\ufefftext", "[1]", "@\x06string\x08"} {
+		m, err := commit("key", body)
+		require.NoError(t, err)
+		require.Equal(t, body, string(m.Body))
+	}
+
+	m, err := commit("body:/tenant", "\ufeff"+`{"tenant":"a"}`)
+	require.NoError(t, err)
+	require.Equal(t, "a", m.Partition)
+	require.JSONEq(t, `{"tenant":"a"}`, string(m.Body))
+
+	var refusal *reason.Refusal
+	_, err = commit("body:/tenant", `{"tenant":"a","tenant":"b"}`)
+	require.ErrorAs(t, err, &refusal)
+
+	_, err = commit("key", strings.Repeat("x", 41))
+	require.ErrorAs(t, err, &refusal)
+	require.Equal(t, reason.TooLarge, refusal.Reason)
 }

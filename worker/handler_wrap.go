@@ -1,8 +1,18 @@
 package worker
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/orderworker/orderworker/internal/body"
+	"github.com/orderworker/orderworker/worker/internal/jsonmerge"
+	"github.com/orderworker/orderworker/worker/reason"
 )
 
 // Wrap returns a handler that calls outer, which is middleware around inner. Unlike outer alone, it
@@ -81,4 +91,126 @@ func inspect(h Handler, m Message) (found inspection) {
 		h = next
 	}
 	return found
+}
+
+// codeInvalidPath rejects an HTTP request for a wildcard that does not fit its field.
+const codeInvalidPath = "InvalidPath"
+
+// decodeBody decodes the body of m for [Typed]. The error is a [*RejectError].
+func decodeBody[T any](m Message) (T, error) {
+	var value T
+	err := jsonmerge.Unmarshal(m.Body, &value)
+
+	// A path has no types, so the body may spell a wildcard differently than its field needs.
+	if request := body.HTTPOf(m.ApplicationProperties); err != nil && request != nil {
+		text, misfit := fitWildcards[T](m.Body, request.Wildcards)
+		if misfit != nil {
+			return value, Reject(codeInvalidPath, misfit)
+		}
+
+		value = *new(T)
+		err = jsonmerge.Unmarshal(text, &value)
+	}
+
+	if err != nil {
+		return value, Reject(reason.InvalidBody, fmt.Errorf("the body %w. Fix the sender or the type", err))
+	}
+	return value, nil
+}
+
+// fitWildcards returns a JSON object with each wildcard in the form that its field in T accepts.
+// Other text is returned unchanged.
+func fitWildcards[T any](text []byte, wildcards []body.Wildcard) ([]byte, error) {
+	d := jsontext.NewDecoder(bytes.NewReader(text))
+	if start, _ := d.ReadToken(); start.Kind() != '{' {
+		return text, nil
+	}
+
+	var fitted []byte
+	copied := 0
+	for d.PeekKind() == '"' {
+		token, _ := d.ReadToken() // after an error, the value has one too
+		name := token.String()
+		value, err := d.ReadValue()
+		if err != nil {
+			return text, nil //nolint:nilerr // decoding describes malformed text
+		}
+
+		for _, w := range wildcards {
+			if !w.Names(name) || !w.Equal(value) {
+				continue
+			}
+
+			form, err := formFor[T](name, w)
+			if err != nil {
+				return nil, err
+			}
+
+			end := int(d.InputOffset())
+			fitted = append(append(fitted, text[copied:end-len(value)]...), form...)
+			copied = end
+			break
+		}
+	}
+
+	return append(fitted, text[copied:]...), nil
+}
+
+// formFor returns the JSON value of w that T accepts for a member. It tries them, which also covers
+// tags, embedded structs and types that decode themselves.
+func formFor[T any](member string, w body.Wildcard) ([]byte, error) {
+	quoted, _ := json.Marshal(w.Value) // a string always encodes
+	forms := [][]byte{quoted}
+	if literal := w.Literal(); literal != nil {
+		forms = append(forms, literal)
+	}
+
+	// A T that demands its other members accepts no form alone, but may still object to a type.
+	demanding := tryDecode[T](map[string]json.RawMessage{}) != nil
+
+	var field reflect.Type
+	for _, form := range forms {
+		err := tryDecode[T](map[string]json.RawMessage{member: form})
+		wrongType, mistyped := errors.AsType[*json.UnmarshalTypeError](err)
+		switch {
+		case mistyped:
+			field = wrongType.Type
+		case err == nil, demanding:
+			return form, nil
+		}
+	}
+
+	return nil, fmt.Errorf("the path's %s %s", w.Name, wildcardRule(field))
+}
+
+// tryDecode returns the error from decoding an object into a T.
+func tryDecode[T any](members map[string]json.RawMessage) (err error) {
+	defer func() {
+		if recover() != nil { // an UnmarshalJSON method may rely on the other members
+			err = errors.New("panic")
+		}
+	}()
+
+	text, err := json.Marshal(members)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, new(T))
+}
+
+// wildcardRule describes the values that a field accepts. field is nil if its type is unknown.
+func wildcardRule(field reflect.Type) string {
+	if field == nil {
+		return "is not valid"
+	}
+
+	switch zero := reflect.Zero(field); {
+	case zero.CanInt(), zero.CanUint():
+		return fmt.Sprintf("must be an integer in the range of %v, without leading zeros", field.Kind())
+	case zero.CanFloat():
+		return "must be a number"
+	case field.Kind() == reflect.Bool:
+		return "must be true or false"
+	}
+	return "is not valid"
 }

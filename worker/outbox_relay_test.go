@@ -3,13 +3,18 @@ package worker_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/testenv/fault"
+	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/storetest"
@@ -198,5 +203,169 @@ func TestRelay_SweepsMoreOftenOnlyDuringAnOutage(t *testing.T) {
 
 		require.NoError(e, e.broker.SetStatus("stock", servicebus.Active))
 		require.InDelta(e, 60, perHour(), 15, "recovered")
+	})
+}
+
+func TestOutbox_DuplicatesLeaveYoungOutboxToOwner(t *testing.T) {
+	t.Parallel()
+
+	outboxBubble(t, func(e *env) {
+		e.startWarm(sending(e))
+		e.faults.Add(fault.On(history.Send).Entity("stock").Always().Before(fault.Wait(300 * time.Millisecond)))
+
+		for range 4 {
+			e.send("1", `{}`)
+		}
+		e.await(time.Minute, "all settled", e.drained)
+		time.Sleep(10 * time.Minute)
+
+		require.Equal(e, 3, e.count(worker.EventDuplicate))
+		require.Len(e, e.arrivedAt("stock"), 2)
+		require.Len(e, e.arrivedAt(auditPath), 1)
+	})
+}
+
+func (e *env) createPatchTarget() {
+	c := worker.Commit{DocumentID: "1", Changes: []worker.Change{setBalance("a", 0)}, WithoutRecord: true}
+	_, err := e.mem.Commit(e.Context(), c)
+	assert.NoError(e, err)
+}
+
+// requireFirstRunWins processes a message whose handler stores and announces its run number.
+func (e *env) requireFirstRunWins() {
+	var runs atomic.Int64
+	e.handler = worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
+		n := runs.Add(1)
+		announcement := worker.Outgoing{Name: fmt.Sprint("run-", n), To: "stock", Body: []byte(`{}`)}
+		return worker.Apply(worker.Patch("a", worker.Set("/n", n))).Send(announcement), nil
+	})
+
+	e.start(sending(e))
+	e.send("1", `{}`)
+	e.await(10*time.Minute, "drained", e.drained)
+
+	state, err := e.mem.Read(e.Context(), "1", "a")
+	require.NoError(e, err)
+	require.Contains(e, string(state.Content), `"n":1`)
+	require.EqualValues(e, 2, runs.Load())
+	require.Equal(e, []string{"1~part.run-1"}, e.arrivedAt("stock"))
+	require.Empty(e, e.deadLetters())
+}
+
+func TestOutbox_SendsCommittedRunAfterUnreadableRecord(t *testing.T) {
+	t.Parallel()
+
+	outboxBubble(t, func(e *env) {
+		e.createPatchTarget()
+		e.store.OnCommit(func(n int, _ worker.Commit) *storetest.Fault {
+			if n > 1 {
+				return nil
+			}
+			return &storetest.Fault{Applied: true, Err: &worker.UncertainError{Cause: errors.New("empty record")}}
+		})
+
+		e.requireFirstRunWins()
+	})
+}
+
+func TestOutbox_SendsCommittedRunAfterLateWrite(t *testing.T) {
+	t.Parallel()
+
+	outboxBubble(t, func(e *env) {
+		var late worker.Commit
+		e.store.OnCommit(func(n int, c worker.Commit) *storetest.Fault {
+			switch n {
+			case 1:
+				late = c
+				return &storetest.Fault{Err: &worker.UnavailableError{Cause: errors.New("timeout"), Ambiguous: true}}
+			case 3: // the second commit found no target, so the handler ran again
+				e.createPatchTarget()
+				_, err := e.store.Store.Commit(e.Context(), late)
+				assert.NoError(e, err)
+			}
+			return nil
+		})
+
+		e.requireFirstRunWins()
+	})
+}
+
+// unreadableOutbox fails a number of outbox reads.
+type unreadableOutbox struct {
+	*storetest.Faulty
+	failures atomic.Int64
+}
+
+func (s *unreadableOutbox) Pending(ctx context.Context, partition, documentID string) (worker.Unsent, error) {
+	if s.failures.Add(-1) >= 0 {
+		return worker.Unsent{}, &worker.UnavailableError{Cause: errors.New("503")}
+	}
+	return s.Faulty.Pending(ctx, partition, documentID)
+}
+
+func TestReplayReply_SurvivesFailedRead(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]worker.Config{
+		"commit":   {},
+		"lookup":   {LookFirst: true},
+		"claims":   {Claim: worker.ClaimConfig{Lease: lease}},
+		"sessions": sessionConfig(),
+	} {
+		for _, failures := range []int64{1, 30} {
+			t.Run(fmt.Sprint(name, "/", failures), func(t *testing.T) {
+				queues := []servicebus.Queue{{RequiresSession: c.Sessions}, {Name: "stock"}}
+				bubbleWith(t, servicebus.Options{Config: servicebus.Config{Queues: queues}}, func(e *env) {
+					store := &unreadableOutbox{Faulty: e.store}
+					e.store = storetest.NewFaulty(store)
+					e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+						effects, err := orderSending(worker.Reply(m, nil))(ctx, m)
+						return effects.ReplayReply(24 * time.Hour), err
+					})
+
+					c.Outbox = sending(e).Outbox
+					w := e.start(c)
+					request := func() {
+						e.sendAll(&azservicebus.Message{
+							MessageID: new("1"), SessionID: new("s"), ReplyTo: new("stock"), Body: []byte(`{}`),
+						})
+						e.await(time.Hour, "drained", e.drained)
+					}
+
+					request()
+					time.Sleep(time.Minute)
+					store.failures.Store(failures)
+					request()
+
+					require.Len(e, e.arrivedAt("stock"), 2)
+					require.Empty(e, e.deadLetters())
+					e.stop(w)
+				})
+			})
+		}
+	}
+}
+
+func TestReplayReply_SurvivesUnrecordedSend(t *testing.T) {
+	t.Parallel()
+
+	queues := []servicebus.Queue{{}, {Name: "stock"}}
+	bubbleWith(t, servicebus.Options{Config: servicebus.Config{Queues: queues}}, func(e *env) {
+		e.store = storetest.NewFaulty(lossyOutbox{e.store, func() error {
+			return &worker.UnavailableError{Cause: errors.New("503")}
+		}})
+		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			effects, err := orderSending(worker.Reply(m, nil))(ctx, m)
+			return effects.ReplayReply(24 * time.Hour), err
+		})
+
+		w := e.start(sending(e))
+		for range 2 {
+			e.sendAll(&azservicebus.Message{MessageID: new("1"), ReplyTo: new("stock"), Body: []byte(`{}`)})
+			e.await(time.Minute, "drained", e.drained)
+		}
+
+		require.Len(e, e.arrivedAt("stock"), 2)
+		e.stop(w)
 	})
 }

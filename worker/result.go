@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/worker/fingerprint"
+	"github.com/orderworker/orderworker/worker/internal/policy"
 )
 
 // A Result is the result of one pass over a message, before settlement.
@@ -40,3 +41,62 @@ type Result struct {
 
 // Committed reports whether the message is known to be committed.
 func (r Result) Committed() bool { return r.Cause == CauseCommitted }
+
+// A Cause is the outcome of one pass over a message.
+type Cause int
+
+// The causes. Two of them allow a message to be completed: [CauseCommitted] and [CauseIgnored].
+const (
+	// CauseCommitted: the effects are known to be committed, by this pass or an earlier one. See
+	// [Judgement].
+	CauseCommitted Cause = Cause(policy.CauseCommitted)
+	// CauseRefused: the message failed admission, for example because it has no key.
+	CauseRefused Cause = Cause(policy.CauseRefused)
+	// CauseRejected: the handler rejected the message.
+	CauseRejected Cause = Cause(policy.CauseRejected)
+	// CauseConflict: the stored record does not match this message.
+	CauseConflict Cause = Cause(policy.CauseConflict)
+	// CauseUnstorable: the store permanently rejects the message.
+	CauseUnstorable Cause = Cause(policy.CauseUnstorable)
+	// CauseInvalidEffects: the handler's effects failed validation.
+	CauseInvalidEffects Cause = Cause(policy.CauseInvalidEffects)
+	// CauseHandlerError: the handler failed.
+	CauseHandlerError Cause = Cause(policy.CauseHandlerError)
+	// CauseHandlerPanic: the handler panicked.
+	CauseHandlerPanic Cause = Cause(policy.CauseHandlerPanic)
+	// CauseHandlerTimeout: the handler exceeded [Config.HandlerTimeout].
+	CauseHandlerTimeout Cause = Cause(policy.CauseHandlerTimeout)
+	// CauseRetryLater: the handler returned [RetryAfter].
+	CauseRetryLater Cause = Cause(policy.CauseRetryLater)
+	// CauseUncertain: the commit failed for a reason that is specific to the message and may be
+	// transient.
+	CauseUncertain Cause = Cause(policy.CauseUncertain)
+	// CauseUnavailable: the store is temporarily unavailable.
+	CauseUnavailable Cause = Cause(policy.CauseUnavailable)
+	// CauseMisconfigured: the store is unusable until an operator fixes its configuration.
+	CauseMisconfigured Cause = Cause(policy.CauseMisconfigured)
+	// CauseLockTooShort: the lock is too short for a commit and cannot be renewed.
+	CauseLockTooShort Cause = Cause(policy.CauseLockTooShort)
+	// CauseStopped: processing was interrupted before the commit, usually by shutdown.
+	CauseStopped Cause = Cause(policy.CauseStopped)
+	// CauseLockLost: the lock was lost before the message was committed.
+	CauseLockLost Cause = Cause(policy.CauseLockLost)
+	// CauseIgnored: the handler ignored the message, and nothing is stored.
+	CauseIgnored Cause = Cause(policy.CauseIgnored)
+	// CauseStateMoved: a document that the handler read has changed, so it must run again.
+	CauseStateMoved Cause = Cause(policy.CauseStateMoved)
+	// CauseInProgress: another attempt has claimed the message.
+	CauseInProgress Cause = Cause(policy.CauseInProgress)
+	// CauseClaimExpired: an earlier attempt may have had an effect, and an operator must resolve
+	// it.
+	CauseClaimExpired Cause = Cause(policy.CauseClaimExpired)
+	// CauseHandlerOutage: the message waits for a downstream outage to end, or a request's handler
+	// returned [Unavailable].
+	CauseHandlerOutage Cause = Cause(policy.CauseHandlerOutage)
+)
+
+// causeNone is the cause of a pass that has no result yet.
+const causeNone = Cause(policy.CauseNone)
+
+// String returns the name used in logs and metrics, such as "handler_error".
+func (c Cause) String() string { return policy.Cause(c).String() }

@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/steps"
+	"github.com/orderworker/orderworker/worker/internal/turns"
 )
 
 // A run is one call of a handler or reconciler, and the transaction that it prepares. It is the
@@ -212,4 +215,157 @@ func (u *run) readFailed() {
 	if u != nil && u.lease != nil {
 		u.lease.ledger.Suspect()
 	}
+}
+
+// keepTurn lifts the limit on the turn of a run that has begun to depend on state, if losing a race
+// would leave it in doubt. Its first [Once] step restores the limit.
+func (u *run) keepTurn() {
+	if u.turn != nil && u.lease != nil && !u.lease.ledger.UsesSteps() {
+		u.turn.Keep()
+	}
+}
+
+// serializeTurns makes every partition run one message at a time, because a run that cannot be
+// repeated has read state.
+func (u *run) serializeTurns(ctx context.Context, messageID string) {
+	p := u.pipeline
+	if !p.turns.Serialize() || u.turn == nil {
+		return
+	}
+
+	p.config.Logger.LogAttrs(ctx, slog.LevelWarn, "handling one message per partition at a time from now on",
+		slog.String("message_id", messageID),
+		slog.String("fix", "A claimed run read a document without using worker.Once, so a slow run now delays its "+
+			"whole partition. Make external calls through Once and set ClaimConfig.OnceOnly; "+
+			"see docs/guides/external-calls.md."))
+}
+
+// footprint summarises the run that led to res, or returns nil if it says nothing about contention.
+// It is written for the next run, which may be claimed even if this one was not. home is the
+// message's partition under the current settings. u may be nil.
+func (u *run) footprint(res *result, home string) *turns.Footprint[Read] {
+	if u == nil {
+		return nil
+	}
+
+	claims := u.pipeline.claimsOn()
+	if claims && res.cause == CauseIgnored {
+		return nil
+	}
+
+	f := &turns.Footprint[Read]{Lost: res.cause == CauseStateMoved}
+
+	// Readers of one document get in each other's way only while they commit. If that is the
+	// smaller part of their time, being rebound costs less than taking turns.
+	shares := !claims && res.cause == CauseCommitted && u.running > 2*u.committing
+	for _, read := range u.observed().reads {
+		if !shares || u.change(read.ID).ID != "" {
+			f.Reads = append(f.Reads, read.ID)
+		}
+	}
+	if u.txState.Open { // it has locked the partition, so others would only wait with a connection
+		f.Reads = append(f.Reads, home)
+	}
+	for _, change := range u.effects.Changes {
+		f.Changes = append(f.Changes, change.ID)
+	}
+
+	switch {
+	case claims:
+		// A claimed run acts on its reads before the commit validates them, so it never inherits.
+		// Its writes count as reads, because the next message may be the first that reads.
+		f.Reads = append(f.Reads, f.Changes...)
+	case res.outcome.Written != nil:
+		f.Written = res.outcome.Written.Documents
+	}
+	return f
+}
+
+// commitCall returns the call that commits the run's effects.
+func (u *run) commitCall() func(context.Context, Commit) (Outcome, error) {
+	if u.txState.Used {
+		return u.tx.Commit
+	}
+	return u.pipeline.store.Commit
+}
+
+// closeTx rolls back what the run has not committed, and keeps it out of any later commit.
+func (u *run) closeTx() {
+	if u.tx != nil {
+		u.tx.Close()
+		u.txState.Used = false
+	}
+}
+
+// writeFailed classifies the error of the run's commit.
+func (u *run) writeFailed(ctx context.Context, err error, runs int) *result {
+	if moved, ok := errors.AsType[*StateMovedError](err); ok && errors.Is(err, ErrConditionFailed) {
+		return conditionFailed(u.change(moved.Document))
+	}
+
+	// OrIgnore does not apply: it means that the document exists, and this one would be lost.
+	if c := u.change(uniqueKeyViolator(err)); c.otherwise == CauseRejected {
+		return result{err: fmt.Errorf("%w: %w", ErrConditionFailed, err)}.as(CauseRejected, c.otherwiseCode,
+			fmt.Sprintf("Document %q would violate a unique key. Nothing was stored.", c.ID))
+	}
+
+	return storeFailed(ctx, err, runs)
+}
+
+// lostUnasked reports whether the run failed a check that the engine added. The handler set no such
+// condition, so callers of Process do not expect to retry it. u may be nil.
+func (u *run) lostUnasked(res *result) bool {
+	return res.cause == CauseStateMoved && u != nil && (u.lostImplicitly(res.err) || u.observed().unconfirmed)
+}
+
+// forbidsRerun reports whether a claim in doubt needs an operator after its commit has lost a race.
+// A rollback for an outage is no race: like a lost connection, it is left to the policy.
+func (u *run) forbidsRerun(res *result) bool {
+	return u.pipeline.config.Claim.OnExpired == Intervene ||
+		u.calledWithoutOnce() && u.lostImplicitly(res.err) && !errors.Is(res.err, errTxAbandoned)
+}
+
+// calledWithoutOnce reports whether a claimed run without steps has returned effects. Its call is
+// then not in doubt but certain, so not even [TakeOver] may repeat it.
+func (u *run) calledWithoutOnce() bool { return u.err == nil && !u.lease.ledger.UsesSteps() }
+
+// warnOfStepsInDoubt reports a run that is about to be committed although a step has no result. The
+// warning precedes the commit, because the process may not outlive it.
+func (u *run) warnOfStepsInDoubt(ctx context.Context, c *Commit) {
+	names := u.lease.ledger.Unresolved()
+	if len(names) == 0 {
+		return
+	}
+
+	u.pipeline.config.Logger.LogAttrs(ctx, slog.LevelWarn, "committing although an external call is in doubt",
+		slog.String("event", "call_in_doubt"),
+		slog.String("message_id", c.MessageID),
+		slog.String("document_id", c.DocumentID),
+		slog.String("detail", fmt.Sprintf("The steps %q are in doubt, and the handler went on to commit. "+
+			"Check the external system and run `claims resolve '%s' --as done|not-done --reason REASON`.",
+			names, c.DocumentID)),
+		slog.String("fix", "Return the error of Once. If the call's outcome does not matter, let the step return "+
+			"a result instead of its error; see docs/guides/external-calls.md."))
+}
+
+// warnOfUnappliedSteps reports a commit that has stored a run's steps without its effects. The
+// store decided that after the run, so the handler could not compensate for the calls.
+func (u *run) warnOfUnappliedSteps(ctx context.Context, c *Commit, res *result, made []steps.Step) {
+	ignoredByStore := c.Ignored != "" && u.effects.ignored == ""
+	if len(made) == 0 || res.judgement != Stale && !ignoredByStore {
+		return
+	}
+
+	names := make([]string, len(made))
+	for i, step := range made {
+		names[i] = step.Name
+	}
+
+	u.pipeline.config.Logger.LogAttrs(ctx, slog.LevelWarn, "effects were not applied after an external call",
+		slog.String("message_id", c.MessageID),
+		slog.String("reason", cmp.Or(c.Ignored, "stale")),
+		slog.Any("steps", names),
+		slog.String("fix", "The get command shows the results of the calls. To compensate in the handler, read the "+
+			"document instead of using SetVersion or OrIgnore, and call worker.OnceResult; "+
+			"see docs/guides/external-calls.md."))
 }

@@ -1,10 +1,13 @@
 package worker
 
 import (
+	"strings"
 	"testing"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 	"github.com/orderworker/orderworker/worker/identity"
 )
@@ -120,4 +123,92 @@ func TestDescribe_NoIncomingHash(t *testing.T) {
 
 	r.ArrivedHash = "bb"
 	require.Contains(t, describe(r, false), "Stored hash aa, incoming hash bb.")
+}
+
+func TestNote_SizeIsBounded(t *testing.T) {
+	long := strings.Repeat("日", 100_000)
+	r := Result{
+		Cause:       CauseConflict,
+		Reason:      long,
+		Detail:      long,
+		Admitted:    true,
+		Commit:      Commit{DocumentID: long},
+		Outcome:     Outcome{Existing: &Record{Fingerprint: &fingerprint.Fingerprint{Hash: long}}},
+		ArrivedHash: long,
+	}
+
+	for range maxDifferences {
+		r.Differences = append(r.Differences, fingerprint.Difference{Path: long})
+	}
+
+	n := noteOf(r, "", long)
+	total := len(n.Reason) + len(n.Description)
+	for name, value := range n.Properties {
+		total += len(name) + len(value.(string))
+	}
+
+	require.LessOrEqual(t, total, 12_000, "the 64 KiB property limit is shared with the sender")
+	require.Len(t, n.Properties, 6)
+	require.Empty(t, n.Bare().Properties)
+	require.Empty(t, n.Bare().Description)
+	require.Equal(t, n.Reason, n.Bare().Reason)
+}
+
+func TestDescribe_CoversEveryFailure(t *testing.T) {
+	r := Result{
+		Admitted: true,
+		Commit:   Commit{Key: identity.Text("1042"), DocumentID: "1042"},
+		Outcome: Outcome{
+			Blocking: "line-7",
+			Existing: &Record{
+				Key:          "77",
+				Unknown:      "version 2",
+				MissingParts: []string{"line-3"},
+				Fingerprint:  &fingerprint.Fingerprint{Hash: "aa"},
+			},
+		},
+	}
+
+	for j, want := range map[Judgement]string{
+		Conflict:      "aa",
+		HashMissing:   "no usable content hash",
+		OtherKey:      "77",
+		Blocked:       "line-7",
+		Incomplete:    "line-3",
+		UnknownRecord: "version 2",
+	} {
+		r.Judgement = j
+		text := describe(r, false)
+		require.Contains(t, text, want)
+		require.Contains(t, text, "1042")
+		require.NotEmpty(t, reasonOf(j))
+	}
+}
+
+func TestDifferences_RequireOriginalContent(t *testing.T) {
+	t.Parallel()
+
+	a, err := admission.New(admission.Config{})
+	require.NoError(t, err)
+	p := &Pipeline{admitter: a}
+	arrived, refusal := a.Admit(&azservicebus.ReceivedMessage{MessageID: "1", Body: []byte(`{"a":1,"b":2}`)})
+	require.Nil(t, refusal)
+
+	for _, tt := range []struct {
+		name, committed, content string
+		want                     []fingerprint.Difference
+	}{
+		{
+			"unchanged",
+			`{"a":1,"b":3}`,
+			`{"b":3,"a":1}`,
+			[]fingerprint.Difference{{Path: "/b", Kind: fingerprint.Changed}},
+		},
+		{"modified after the commit", `{"a":1,"b":3}`, `{"a":1,"b":3,"shipped":true}`, nil},
+		{"transformed by the handler", `{"a":1,"b":3}`, `{"total":4}`, nil},
+	} {
+		f, err := fingerprint.Compute([]byte(tt.committed), arrived.Fingerprint.Parameters)
+		require.NoError(t, err)
+		require.Equal(t, tt.want, p.differences(arrived, Record{Fingerprint: &f, Content: []byte(tt.content)}), tt.name)
+	}
 }

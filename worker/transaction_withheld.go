@@ -10,10 +10,13 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
+// The race: a retry may repeat a failed call after a fallback has replaced it.
+//
 // Two handlers can have the same history. One fails to charge at a provider, charges at a second,
 // and then fails for a reason of its own. The other fails to notify a recipient, notifies a second,
-// and returns "1 of 2 failed". Repeating the failed call would charge twice in the first, and is all
-// that the second lacks. So the call is withheld, and a handler that keeps failing needs an operator.
+// and returns "1 of 2 failed". Repeating the failed call would charge twice in the first, and is
+// all that the second lacks. So the call is withheld, and a handler that keeps failing needs an
+// operator.
 
 // lastWithheldAttempt is the attempt of a claim from which such a failure is final. The attempts
 // before it let a passing failure end.

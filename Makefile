@@ -175,8 +175,8 @@ secrets: ## Scan the git history for secrets with gitleaks
 release-build: ## Build the archives, checksums and notes of VERSION into dist/
 	VERSION=$(VERSION) ./scripts/release.sh
 
-release-dry-run: ## Build an untagged release for PLATFORMS (all)
-	VERSION= ./scripts/release.sh
+release-dry-run: ## Build VERSION without its tag, for PLATFORMS (all)
+	VERSION=$(VERSION) ./scripts/release.sh --dry-run
 
 site: ## Build the documentation site into bin/site/html; needs Python
 	./scripts/site.sh

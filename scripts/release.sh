@@ -1,21 +1,28 @@
 #!/usr/bin/env bash
-# Builds reproducible release archives into dist/, with checksums and a change list. The release
+# Builds reproducible release archives into dist/, with checksums and the release notes. The release
 # workflow signs and publishes them.
 #
-#   VERSION=v0.1.0 scripts/release.sh    a release: requires a clean checkout of that tag
-#   scripts/release.sh                   a dry run: the version comes from git describe
-#   PLATFORMS=linux/amd64 scripts/release.sh    selected platforms, including the host's
+#   VERSION=v0.1.0 scripts/release.sh              a release: requires a clean checkout of that tag
+#   VERSION=v0.1.0 scripts/release.sh --dry-run    needs no tag; the default is the changelog's first
+#   PLATFORMS=linux/amd64 scripts/release.sh       selected platforms, including the host's
 set -euo pipefail
 cd "$(dirname "$0")/.."
-version=${VERSION:-$(git describe --tags --always --dirty)}
-if [ -n "${VERSION:-}" ]; then
-	[[ $version =~ ^v0\.[0-9]+\.[0-9]+$ ]] || { echo "release: $version is not v0.N.N" >&2; exit 1; }
+
+version=${VERSION:-}
+if [ -z "$version" ]; then
+	version=$(awk '/^## / { print $2; exit }' CHANGELOG.md)-rc.0
+fi
+notes=$(scripts/release-notes.sh "$version")
+
+if [ -n "${VERSION:-}" ] && [ "${1:-}" != --dry-run ]; then
 	[ "$(git describe --tags --exact-match --match "$version")" = "$version" ] && [ -z "$(git status --porcelain)" ] ||
 		{ echo "release: HEAD is not tagged $version, or the working tree has changes" >&2; exit 1; }
 fi
 
 rm -rf dist
 mkdir dist
+printf '%s\n' "$notes" >dist/CHANGES.md
+
 epoch=$(git log -1 --format=%ct)
 for platform in ${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64}; do
 	os=${platform%/*} arch=${platform#*/}
@@ -29,15 +36,6 @@ for platform in ${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 w
 	rm -r "dist/$name"
 done
 (cd dist && sha256sum ./*.tar.gz >SHA256SUMS)
-
-previous=$(git describe --tags --abbrev=0 HEAD^ 2>/dev/null || true)
-{
-	echo "# Changes in $version"
-	echo
-	echo "See CHANGELOG.md for changes that affect operators. All commits${previous:+ since $previous}:"
-	echo
-	git log --no-merges --format='- %s (%h)' ${previous:+"$previous..HEAD"}
-} >dist/CHANGES.md
 
 # The host's archive must report this release and run the demo without the checkout.
 host=orderworker_${version}_$(go env GOHOSTOS)_$(go env GOHOSTARCH)

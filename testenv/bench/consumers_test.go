@@ -108,6 +108,7 @@ func (r *trial) simulateWorker() (stop func() usage) {
 	}
 
 	if w.logged {
+		//nolint:sloglint // slog.DiscardHandler would skip the formatting that is measured
 		c.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 

@@ -65,7 +65,7 @@ func withThrottledFleet(t *testing.T, f func(*throttledFleet)) {
 		fleet := &throttledFleet{
 			T:        t,
 			env:      env,
-			next:     env.Services.Account.Transport(), //nolint:bodyclose // not a response
+			next:     env.Services.Account.Transport(),
 			endpoint: fmt.Sprintf("http://127.2.%d.%d", n>>8, n&255),
 			events:   map[worker.EventKind]int{},
 		}

@@ -16,12 +16,12 @@ import (
 // openGate is the gate for callers without a consumer. It lets every step begin immediately.
 type openGate struct{}
 
-func (openGate) Store(_ context.Context, step func() breaker.Report) (breaker.Blame, error) {
+func (openGate) Store(_ context.Context, step func() breaker.Report) (breaker.AtFault, error) {
 	step()
 	return breaker.Neither, nil
 }
 
-func (g openGate) Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+func (g openGate) Rerun(ctx context.Context, step func() breaker.Report) (breaker.AtFault, error) {
 	return g.Store(ctx, step)
 }
 
@@ -57,7 +57,7 @@ func (openGate) Sleep(ctx context.Context, d time.Duration) error {
 // A rerunGate is the gate for a store step that is a handler run.
 type rerunGate struct{ consumer.Gate }
 
-func (g rerunGate) Store(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+func (g rerunGate) Store(ctx context.Context, step func() breaker.Report) (breaker.AtFault, error) {
 	return g.Rerun(ctx, step)
 }
 
@@ -69,19 +69,19 @@ func await(ctx context.Context, g consumer.Gate, ready <-chan struct{}) *result 
 	return nil
 }
 
-// awaitTick waits for the pacer's tick, which may be nil. The message keeps its slot, so that the
+// awaitTick waits for the pacer's token, which may be nil. The message keeps its slot, so that the
 // worker receives no more, unless only its partition is throttled.
-func awaitTick(ctx context.Context, g consumer.Gate, tick *pace.Tick) *result {
-	if tick == nil {
+func awaitTick(ctx context.Context, g consumer.Gate, token *pace.Token) *result {
+	if token == nil {
 		return nil
 	}
 
 	var err error
-	if tick.Hot() {
-		err = g.Queue(ctx, tick.Ready())
+	if token.Hot() {
+		err = g.Queue(ctx, token.Ready())
 	} else {
 		select {
-		case <-tick.Ready():
+		case <-token.Ready():
 		case <-g.Cutoff():
 			err = ErrStopping
 		case <-ctx.Done():
@@ -90,7 +90,7 @@ func awaitTick(ctx context.Context, g consumer.Gate, tick *pace.Tick) *result {
 	}
 
 	if err != nil {
-		tick.Leave()
+		token.Leave()
 		return denied(err)
 	}
 	return nil
@@ -117,7 +117,7 @@ func reportOf(res *result, s stage) breaker.Report {
 	case CauseUncertain:
 		// A conflict on one document ID is never a store outage, even if nothing else commits.
 		if res.refused && res.reason != reason.ConflictUnread {
-			report.Response = breaker.Refused
+			report.Response = breaker.WriteFailed
 			report.Err = rejectedWriteError(res.err)
 		}
 	case CauseUnavailable:

@@ -139,7 +139,7 @@ func (j *job) Status() consumer.Status {
 
 func (j *job) Retrying() { j.observe(j.event(EventRetried)) }
 
-func (j *job) Endangered(restarts int) {
+func (j *job) DeliveriesLow(restarts int) {
 	e := j.event(EventDeliveriesLow)
 	e.Detail = fmt.Sprintf("Each restart costs this waiting message a delivery. It survives %d more, and then "+
 		"Service Bus dead-letters it as MaxDeliveryCountExceeded. Avoid restarts until the outage ends, or raise "+

@@ -309,7 +309,7 @@ func TestReceiveAhead_EndsWithAStoreOutage(t *testing.T) {
 	})
 }
 
-func TestLineup_MessageThatKillsTheProcessIsDeadLetteredAlone(t *testing.T) {
+func TestCrashIsolation_MessageThatKillsTheProcessIsDeadLetteredAlone(t *testing.T) {
 	t.Parallel()
 
 	for name, tt := range map[string]struct {
@@ -357,9 +357,9 @@ func TestLineup_MessageThatKillsTheProcessIsDeadLetteredAlone(t *testing.T) {
 	}
 }
 
-// lineUp starts a worker, and returns as soon as it has n messages that are on their last delivery
+// startIsolating starts a worker, and returns as soon as it has n messages that are on their last delivery
 // after a crash. setUp runs before they arrive.
-func (e *env) lineUp(prefix string, n int, setUp func()) *running {
+func (e *env) startIsolating(prefix string, n int, setUp func()) *running {
 	e.Helper()
 	e.enqueue(prefix, n)
 
@@ -386,12 +386,12 @@ func (e *env) lineUp(prefix string, n int, setUp func()) *running {
 	return w
 }
 
-func TestLineup_StopFinishesItsMessages(t *testing.T) {
+func TestCrashIsolation_StopFinishesItsMessages(t *testing.T) {
 	t.Parallel()
 
 	bubble(t, servicebus.Queue{MaxDeliveryCount: 2}, func(e *env) {
 		e.timeRuns()
-		e.stop(e.lineUp("quick", 40, func() {}))
+		e.stop(e.startIsolating("quick", 40, func() {}))
 
 		require.Empty(e, e.deadLetters())
 		require.True(e, e.drained())
@@ -412,14 +412,14 @@ func (s *unreadableStore) Find(ctx context.Context, partition, documentID string
 	return s.Store.Find(ctx, partition, documentID)
 }
 
-func TestLineup_OutlastsAStoreOutage(t *testing.T) {
+func TestCrashIsolation_OutlastsAStoreOutage(t *testing.T) {
 	t.Parallel()
 
 	bubble(t, servicebus.Queue{MaxDeliveryCount: 2}, func(e *env) {
 		e.timeRuns()
 		store := &unreadableStore{Store: e.store.Store}
 		e.store.Store = store
-		e.lineUp("slow", 4, func() { store.down.Store(true) })
+		e.startIsolating("slow", 4, func() { store.down.Store(true) })
 		time.Sleep(2 * time.Second)
 		store.down.Store(false)
 

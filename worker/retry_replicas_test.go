@@ -89,8 +89,8 @@ func (r meteredReceiver) ReceiveDeferredMessages(
 	return messages, err
 }
 
-// A recallTrial defers messages for a quarter of an hour, and then lets them succeed.
-type recallTrial struct {
+// A deferralTrial defers messages for a quarter of an hour, and then lets them succeed.
+type deferralTrial struct {
 	err error
 	// handling is the duration of a successful run.
 	handling time.Duration
@@ -133,7 +133,7 @@ func (f *meteredFleet) killHalf() {
 	}
 }
 
-func (tt recallTrial) run(t *testing.T, replicas, messages int) (outage, recovery bill) {
+func (tt deferralTrial) run(t *testing.T, replicas, messages int) (outage, recovery bill) {
 	bubble(t, servicebus.Queue{}, func(e *env) {
 		handler := e.failBadWith(tt.err)
 		e.handler = worker.HandlerFunc(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
@@ -170,12 +170,12 @@ func (tt recallTrial) run(t *testing.T, replicas, messages int) (outage, recover
 	return outage, recovery
 }
 
-func TestDefer_TenReplicasRecallCheaply(t *testing.T) {
+func TestDefer_TenReplicasReceiveCheaply(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()
 
 	const messages = 3000
-	for name, tt := range map[string]recallTrial{
+	for name, tt := range map[string]deferralTrial{
 		"outage":       {err: errPayments},
 		"slow handler": {err: errPayments, handling: time.Second},
 		"RetryAfter":   {err: worker.RetryAfter(15*time.Minute, errNoTaxRate)},

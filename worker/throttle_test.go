@@ -428,7 +428,7 @@ func TestThrottling_ReturnsWaitingClaimedMessagesAtOnce(t *testing.T) {
 		s.start(1)
 		time.Sleep(30 * time.Second)
 
-		// Of the 16 messages in the slots, all but a few are waiting for a tick.
+		// Of the 16 messages in the slots, all but a few are waiting for a token.
 		go s.stop()
 		time.Sleep(100 * time.Millisecond)
 		require.GreaterOrEqual(s, s.count(worker.EventAbandoned), 10)

@@ -54,8 +54,8 @@ func (s *store) write() (hint time.Duration, accepted bool) {
 // commit makes one attempt at a message, as the worker and the store do together.
 func (s *store) commit(ctx context.Context) bool {
 	tracker := pace.From(ctx)
-	if tick := tracker.Start("p"); tick != nil {
-		<-tick.Ready()
+	if token := tracker.Start("p"); token != nil {
+		<-token.Ready()
 	}
 
 	repeats := tracker.Repeats(ctx)
@@ -118,15 +118,15 @@ func TestPacer_UsesTheThroughputWithFewThrottledRequests(t *testing.T) {
 func throttle(t *testing.T, p *pace.Pacer, partition string) {
 	ctx := p.WithTracker(t.Context())
 	tracker := pace.From(ctx)
-	if tick := tracker.Start(partition); tick != nil {
-		<-tick.Ready()
+	if token := tracker.Start(partition); token != nil {
+		<-token.Ready()
 	}
 
 	tracker.Wrote()
 	require.True(t, tracker.Repeats(ctx).Wait(ctx, 0))
 }
 
-func start(t *testing.T, p *pace.Pacer, partition string) *pace.Tick {
+func start(t *testing.T, p *pace.Pacer, partition string) *pace.Token {
 	return pace.From(p.WithTracker(t.Context())).Start(partition)
 }
 
@@ -161,8 +161,8 @@ func TestPacer_RecoversFromTheLowestRateInSeconds(t *testing.T) {
 
 		began := time.Now()
 		for range 100 {
-			if tick := start(t, &p, "p"); tick != nil {
-				<-tick.Ready()
+			if token := start(t, &p, "p"); token != nil {
+				<-token.Ready()
 			}
 		}
 		require.Greater(t, time.Since(began), 5*time.Second, "the rate must have been low")
@@ -179,14 +179,14 @@ func TestPacer_HurriesAtTheEndOfABacklog(t *testing.T) {
 		}
 
 		began := time.Now()
-		var ticks []*pace.Tick
+		var tokens []*pace.Token
 		for range 16 {
-			ticks = append(ticks, start(t, &p, "p"))
+			tokens = append(tokens, start(t, &p, "p"))
 		}
 
-		<-ticks[0].Ready()
+		<-tokens[0].Ready()
 		require.Greater(t, time.Since(began), 250*time.Millisecond, "the rate must have been low")
-		<-ticks[15].Ready()
+		<-tokens[15].Ready()
 		require.Less(t, time.Since(began), 2*time.Second)
 	})
 }
@@ -226,7 +226,7 @@ func TestPacer_RepeatsStopQueueingWhileNothingIsWritten(t *testing.T) {
 
 		began := time.Now()
 		var commits sync.WaitGroup
-		for range 1000 { // far more than get a tick before they are given up
+		for range 1000 { // far more than get a token before they are given up
 			commits.Go(func() {
 				ctx := p.WithTracker(t.Context())
 				if !pace.From(ctx).Repeats(ctx).Wait(ctx, 0) {

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// maxPatience limits how long one throttled request is repeated. It is also how long a store
+	// maxRepeatTime limits how long one throttled request is repeated. It is also how long a store
 	// must accept no write for that failure to count as an outage.
-	maxPatience = 5 * time.Second
-	// starvedAfter is the time without an accepted write after which repeats need no tick. A slow
-	// lane asks too rarely to compete with other clients, or to tell them from an outage.
-	starvedAfter = maxPatience / 2
+	maxRepeatTime = 5 * time.Second
+	// starvedAfter is the time without an accepted write after which repeats need no token. A slow
+	// bucket asks too rarely to compete with other clients, or to tell them from an outage.
+	starvedAfter = maxRepeatTime / 2
 
-	// ClientPatience is how long a client's request waits for a tick, and how long it must stay
+	// ClientPatience is how long a client's request waits for a token, and how long it must stay
 	// throttled to slow later ones.
 	ClientPatience = time.Second
 )
@@ -33,7 +33,7 @@ type Tracker struct {
 
 	// guarded by the pacer's lock
 	partition string
-	tickAt    time.Time // of the latest tick; zero once a 429 has been counted against it
+	tokenAt   time.Time // of the latest token; zero once a 429 has been counted against it
 	throttled bool
 	client    bool // a client's request, not a message
 }
@@ -48,7 +48,7 @@ func (p *Pacer) WithTracker(ctx context.Context) context.Context {
 	return context.WithValue(ctx, trackerKey{}, &Tracker{pacer: p})
 }
 
-// Urgent returns a context whose throttled requests are repeated without waiting for a tick.
+// Urgent returns a context whose throttled requests are repeated without waiting for a token.
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
 
 // From returns the tracker of ctx, or nil.
@@ -57,40 +57,40 @@ func From(ctx context.Context) *Tracker {
 	return t
 }
 
-// Start returns the tick that an attempt at a message must wait for, or nil.
-func (t *Tracker) Start(partition string) *Tick {
+// Start returns the token that an attempt at a message must wait for, or nil.
+func (t *Tracker) Start(partition string) *Token {
 	if t == nil {
 		return nil
 	}
 	return t.pacer.start(t, partition)
 }
 
-// Admit is [Tracker.Start] for a client's request. It waits for the tick, and returns false if the
+// Admit is [Tracker.Start] for a client's request. It waits for the token, and returns false if the
 // request should be refused instead. It refuses none once the throttling has ended, although the
-// lane stays slow for longer.
+// bucket stays slow for longer.
 func (t *Tracker) Admit(ctx context.Context, partition string) bool {
 	t.pacer.mu.Lock()
 	t.client = true
-	recovered := time.Since(t.pacer.throttledAt) >= maxPatience
+	recovered := time.Since(t.pacer.throttledAt) >= maxRepeatTime
 	t.pacer.mu.Unlock()
 
-	tick := t.Start(partition)
-	if tick == nil {
+	token := t.Start(partition)
+	if token == nil {
 		return true
 	}
 	if recovered {
-		tick.Leave()
+		token.Leave()
 		return true
 	}
 
 	select {
-	case <-tick.Ready():
+	case <-token.Ready():
 		return true
 	case <-time.After(ClientPatience):
 	case <-ctx.Done():
 	}
 
-	tick.Leave()
+	token.Leave()
 	return false
 }
 
@@ -112,13 +112,13 @@ type Repeats struct {
 // Repeats is called at a request's first 429. The repetitions get half of the time that ctx has
 // left, so that the timeout does not cut off the last one and leave its outcome unknown.
 func (t *Tracker) Repeats(ctx context.Context) *Repeats {
-	patience := maxPatience
+	limit := maxRepeatTime
 	if deadline, ok := ctx.Deadline(); ok {
-		patience = min(patience, time.Until(deadline)/2)
+		limit = min(limit, time.Until(deadline)/2)
 	}
 
 	now := time.Now()
-	return &Repeats{tracker: t, began: now, giveUp: now.Add(patience)}
+	return &Repeats{tracker: t, began: now, giveUp: now.Add(limit)}
 }
 
 // Wait records a 429, and waits until the request may be sent again. It returns false if the
@@ -127,39 +127,39 @@ func (r *Repeats) Wait(ctx context.Context, hint time.Duration) bool {
 	t := r.tracker
 	t.pacer.throttled(t, hint, time.Since(r.began))
 
-	patient, cancel := context.WithDeadline(ctx, r.giveUp)
+	limited, cancel := context.WithDeadline(ctx, r.giveUp)
 	defer cancel()
 
 	delay := max(hint, repeatBackoff.Wait(r.count))
 	r.count++
-	if hint < time.Until(r.giveUp) && backoff.Sleep(patient, delay) && r.awaitTick(patient) {
+	if hint < time.Until(r.giveUp) && backoff.Sleep(limited, delay) && r.awaitToken(limited) {
 		return true
 	}
 
-	t.crowdedOut.Store(t.pacer.sinceWrite() < maxPatience)
+	t.crowdedOut.Store(t.pacer.sinceWrite() < maxRepeatTime)
 	return false
 }
 
-func (r *Repeats) awaitTick(ctx context.Context) bool {
+func (r *Repeats) awaitToken(ctx context.Context) bool {
 	if ctx.Value(urgentKey{}) != nil {
 		return true
 	}
 
 	p := r.tracker.pacer
-	tick := p.repeat(r.tracker)
-	if tick == nil {
+	token := p.repeat(r.tracker)
+	if token == nil {
 		return true
 	}
 
 	for ctx.Err() == nil && p.sinceWrite() < starvedAfter {
 		select {
-		case <-tick.Ready():
+		case <-token.Ready():
 			return true
 		case <-time.After(starvedAfter - p.sinceWrite()):
 		case <-ctx.Done():
 		}
 	}
 
-	tick.Leave()
+	token.Leave()
 	return ctx.Err() == nil
 }

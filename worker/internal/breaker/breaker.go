@@ -50,16 +50,16 @@ type Breaker struct {
 	since         time.Time     // when the incident began; zero without one
 	lastReport    time.Time     // when a commit or probe last finished
 	changed       chan struct{} // closed at the next change
-	blame         blame
+	history       history
 	// proven is true once the store has responded to a commit. Until then, only one message at a
 	// time may call it.
 	proven bool
 	// unwritten counts the calls of WithoutStore while proven is false.
-	unwritten int
+	withoutStore int
 	// slow counts the handler runs that have lasted slowAfter.
 	slow int
-	// suspectsTurn lets a suspect run this trial, because no other message has decided it.
-	suspectsTurn bool
+	// loneFailuresMayTry lets a suspect run this trial, because no other message has decided it.
+	loneFailuresMayTry bool
 }
 
 // New returns a breaker that is [Starting].
@@ -67,7 +67,7 @@ func New(c Config) *Breaker {
 	return &Breaker{
 		config:  c,
 		changed: make(chan struct{}),
-		blame:   blame{seen: map[int64]*failures{}, inFlight: c.InFlight},
+		history: history{seen: map[int64]*failures{}, inFlight: c.InFlight},
 	}
 }
 
@@ -94,12 +94,12 @@ func (b *Breaker) Room(inFlight, ahead int) int {
 	limit := 0
 	switch b.state {
 	case Closed:
-		limit = b.config.Capacity + b.blame.suspectsInFlight()
+		limit = b.config.Capacity + b.history.loneFailuresInFlight()
 		inFlight -= ahead
 	case Trial:
-		limit = min(1+b.unwritten+b.slow, b.config.Capacity) + b.blame.waiting
+		limit = min(1+b.withoutStore+b.slow, b.config.Capacity) + b.history.waiting
 	case Ramp:
-		limit = min(b.limit+b.slow, b.config.Capacity) + b.blame.suspectsInFlight()
+		limit = min(b.limit+b.slow, b.config.Capacity) + b.history.loneFailuresInFlight()
 	default:
 		return 0
 	}
@@ -113,8 +113,8 @@ func (b *Breaker) WithoutStore() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if !b.proven && b.unwritten < b.config.Capacity-1 {
-		b.unwritten++
+	if !b.proven && b.withoutStore < b.config.Capacity-1 {
+		b.withoutStore++
 		b.broadcastLocked()
 	}
 }
@@ -137,8 +137,8 @@ type Permit struct {
 	message int64
 }
 
-// Exempt returns a permit that no breaker has given, so its report changes no breaker's state.
-func Exempt(message int64) Permit { return Permit{epoch: -1, message: message} }
+// UncountedPermit returns a permit that no breaker has given, so its report changes no breaker's state.
+func UncountedPermit(message int64) Permit { return Permit{epoch: -1, message: message} }
 
 // TryAcquire returns a permit if the message may be committed immediately.
 func (b *Breaker) TryAcquire(message int64) (Permit, bool) {
@@ -150,7 +150,7 @@ func (b *Breaker) TryAcquire(message int64) (Permit, bool) {
 func (b *Breaker) tryLocked(message int64) (Permit, bool) {
 	// Only the trial during an incident has a deadline, so only there may a suspect wait for
 	// others.
-	yields := b.incidentLocked() && !b.suspectsTurn && b.blame.isSuspect(message)
+	yields := b.incidentLocked() && !b.loneFailuresMayTry && b.history.failsAlone(message)
 	permitted := b.state == Closed || b.state == Ramp && b.active < b.limit ||
 		b.state == Trial && b.active == 0 && !yields
 	if !permitted {
@@ -167,7 +167,7 @@ func (b *Breaker) Acquire(ctx context.Context, stop <-chan struct{}, message int
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if b.state == Trial && b.blame.isSuspect(message) {
+	if b.state == Trial && b.history.failsAlone(message) {
 		b.broadcastLocked() // a waiting suspect makes room for another message to run the trial
 	}
 
@@ -182,15 +182,15 @@ func (b *Breaker) Acquire(ctx context.Context, stop <-chan struct{}, message int
 		case <-stop:
 			return Permit{}, ErrNoPermit
 		default:
-			b.waitLocked(ctx, stop, b.blame.isSuspect(message))
+			b.waitLocked(ctx, stop, b.history.failsAlone(message))
 		}
 	}
 }
 
 // waitLocked releases the lock, waits for a change and reacquires the lock.
-func (b *Breaker) waitLocked(ctx context.Context, stop <-chan struct{}, suspect bool) {
+func (b *Breaker) waitLocked(ctx context.Context, stop <-chan struct{}, failsAlone bool) {
 	changed := b.changed
-	b.countWaitingLocked(suspect, 1)
+	b.countWaitingLocked(failsAlone, 1)
 	b.mu.Unlock()
 
 	select {
@@ -200,32 +200,32 @@ func (b *Breaker) waitLocked(ctx context.Context, stop <-chan struct{}, suspect 
 	}
 
 	b.mu.Lock()
-	b.countWaitingLocked(suspect, -1)
+	b.countWaitingLocked(failsAlone, -1)
 }
 
-func (b *Breaker) countWaitingLocked(suspect bool, n int) {
+func (b *Breaker) countWaitingLocked(failsAlone bool, n int) {
 	b.waiting += n
-	if suspect {
-		b.blame.waiting += n
+	if failsAlone {
+		b.history.waiting += n
 	}
 }
 
 // Report releases a permit and records the store's response. For a failed write it returns the
 // blame.
-func (b *Breaker) Report(p Permit, r Report) Blame {
+func (b *Breaker) Report(p Permit, r Report) AtFault {
 	b.mu.Lock()
 	b.lastReport = time.Now()
 
-	isolated := false
-	if r.Response == Refused && !b.blame.ownRefusal(p.message) {
+	tooFewToTell := false
+	if r.Response == WriteFailed && !b.history.othersWroteSinceFirstFailure(p.message) {
 		r.Response = Unavailable
-		r.rejected = p.message
-		isolated = b.blame.isolated(p.message, min(b.config.Failures, 2*b.config.Capacity), b.lastReport)
+		r.failedMessage = p.message
+		tooFewToTell = b.history.tooFewToTell(p.message, min(b.config.Failures, 2*b.config.Capacity), b.lastReport)
 	}
 
 	responded := r.Response == Responded || r.Response == Wrote
 	if responded {
-		b.blame.cleared(p.message, r.Response == Wrote)
+		b.history.responded(p.message, r.Response == Wrote)
 	}
 
 	var change Change
@@ -234,8 +234,8 @@ func (b *Breaker) Report(p Permit, r Report) Blame {
 		switch {
 		case responded:
 			change = b.succeededLocked()
-		case isolated:
-			b.blame.failed(p.message, true, b.lastReport)
+		case tooFewToTell:
+			b.history.failed(p.message, true, b.lastReport)
 			change = b.succeededLocked()
 		case r.failed():
 			change = b.failedLocked(p, r)
@@ -245,20 +245,20 @@ func (b *Breaker) Report(p Permit, r Report) Blame {
 		}
 	}
 
-	blamed := Neither
+	atFault := Neither
 	switch {
 	case responded:
-	case isolated:
-		blamed = Either
-	case r.Response == Refused, r.failed() && b.blame.own(p.message, b.lastReport):
-		blamed = Message
+	case tooFewToTell:
+		atFault = Either
+	case r.Response == WriteFailed, r.failed() && b.history.messageAtFault(p.message, b.lastReport):
+		atFault = Message
 	case r.failed():
-		blamed = Store
+		atFault = Store
 	}
 
 	b.mu.Unlock()
 	b.notify(change)
-	return blamed
+	return atFault
 }
 
 func (b *Breaker) notify(c Change) {
@@ -271,7 +271,7 @@ func (b *Breaker) notify(c Change) {
 // one that is recovering reopens at the first.
 func (b *Breaker) failedLocked(p Permit, r Report) Change {
 	healthy := b.state == Closed || b.state == Trial && !b.incidentLocked()
-	othersCommitted := b.blame.failed(p.message, b.state == Trial && !healthy, b.lastReport)
+	othersCommitted := b.history.failed(p.message, b.state == Trial && !healthy, b.lastReport)
 	if othersCommitted && b.state != Trial {
 		return Change{}
 	}
@@ -287,7 +287,7 @@ func (b *Breaker) failedLocked(p Permit, r Report) Change {
 func (b *Breaker) succeededLocked() Change {
 	b.failures = 0
 	b.proven = true
-	b.unwritten = 0
+	b.withoutStore = 0
 	if b.state == Ramp {
 		b.limit++
 	}
@@ -359,7 +359,7 @@ func (b *Breaker) openLocked(r Report) Change {
 		return Change{}
 	}
 
-	return Change{Opened: true, Misconfigured: misconfigured, Rejected: r.rejected, Cause: r.Err}
+	return Change{Opened: true, Misconfigured: misconfigured, FailedMessage: r.failedMessage, Cause: r.Err}
 }
 
 // A Response classifies a call as evidence of store health.
@@ -373,8 +373,8 @@ const (
 	Responded
 	// Wrote: the store accepted a write.
 	Wrote
-	// Refused: the store rejected this write but passes probes, so either may be at fault.
-	Refused
+	// WriteFailed: the store rejected this write but passes probes, so either may be at fault.
+	WriteFailed
 	// Unavailable: the store is temporarily unavailable.
 	Unavailable
 	// Misconfigured: the store is unusable until an operator fixes its configuration.
@@ -388,17 +388,17 @@ type Report struct {
 	RetryAfter time.Duration
 	Err        error
 
-	rejected int64 // see [Change.Rejected]
+	failedMessage int64 // see [Change.FailedMessage]
 }
 
 func (r Report) failed() bool { return r.Response == Unavailable || r.Response == Misconfigured }
 
-// A Blame attributes a failed write to the message or the store.
-type Blame int
+// A AtFault attributes a failed write to the message or the store.
+type AtFault int
 
-// The values of Blame.
+// The values of AtFault.
 const (
-	Neither Blame = iota
+	Neither AtFault = iota
 	Store
 	Message
 	// Either: the message waits as if the store were at fault, while others go on as if it were
@@ -411,9 +411,9 @@ type Change struct {
 	Opened, Closed bool
 	// Misconfigured is true if an operator must fix the configuration.
 	Misconfigured bool
-	// Rejected is the sequence number of the message whose rejected write opened the breaker, or 0.
-	Rejected int64
-	Cause    error
+	// FailedMessage is the sequence number of the message whose rejected write opened the breaker, or 0.
+	FailedMessage int64
+	Cause         error
 	// Lasted is the duration of the incident that ended, or zero at startup.
 	Lasted time.Duration
 }

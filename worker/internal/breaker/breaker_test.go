@@ -182,7 +182,7 @@ func TestBreaker_Transitions(t *testing.T) {
 	})
 }
 
-func TestBreaker_SuspectRunsAfterUnprovenIncident(t *testing.T) {
+func TestBreaker_LoneFailureRunsAfterUnprovenIncident(t *testing.T) {
 	down := Report{Response: Unavailable, Err: errors.New("down")}
 	b := New(Config{Failures: 5, Capacity: 4, Notify: func(Change) {}})
 	b.recordProbe(down)
@@ -209,7 +209,7 @@ func TestBreaker_SuspectRunsAfterUnprovenIncident(t *testing.T) {
 }
 
 // Inconclusive retries, such as those of a patch whose target is missing, must not extend the trial.
-func TestBreaker_SuspectRunsBesideInconclusiveRetries(t *testing.T) {
+func TestBreaker_LoneFailureRunsBesideInconclusiveRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		down := Report{Response: Unavailable, Err: errors.New("down")}
 		b := New(Config{Failures: 5, Capacity: 4, Notify: func(Change) {}})
@@ -237,15 +237,15 @@ func TestBreaker_SuspectRunsBesideInconclusiveRetries(t *testing.T) {
 	})
 }
 
-func TestBreaker_SuspectWaitsForTheTrial(t *testing.T) {
+func TestBreaker_LoneFailureWaitsForTheTrial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Config{Failures: 5, Capacity: 4, Backoff: backoff.Policy{Base: time.Second, Max: time.Minute}})
 		b.config.Notify = func(Change) {}
 		b.recordProbe(Report{})
 		trial, ok := b.TryAcquire(1)
 		require.True(t, ok)
-		b.blame.failed(2, true, time.Now())
-		require.True(t, b.blame.isSuspect(2))
+		b.history.failed(2, true, time.Now())
+		require.True(t, b.history.failsAlone(2))
 
 		result := make(chan error, 1)
 		go func() {
@@ -264,8 +264,8 @@ func TestBreaker_IgnoresExemptReports(t *testing.T) {
 	b := New(Config{Failures: 1, Capacity: 4, Notify: func(Change) {}})
 	before, _ := b.Watch()
 
-	b.Report(Exempt(1), Report{Response: Unavailable})
-	b.Report(Exempt(2), Report{Response: Wrote})
+	b.Report(UncountedPermit(1), Report{Response: Unavailable})
+	b.Report(UncountedPermit(2), Report{Response: Wrote})
 
 	after, _ := b.Watch()
 	require.Equal(t, before, after)

@@ -87,11 +87,11 @@ func (p *pool) grant(capacity int) {
 
 // job is one delivery.
 type job struct {
-	w      *worker
-	ticket *flow.Ticket
-	id     int32
-	began  int
-	tries  int
+	w         *worker
+	resources *flow.Resources
+	id        int32
+	began     int
+	tries     int
 }
 
 const (
@@ -256,7 +256,7 @@ func (w *worker) deliver(n int) {
 				continue
 			}
 
-			j := &job{w: w, ticket: w.flow.Receive(int64(id), f.load.Size), id: id, began: f.now}
+			j := &job{w: w, resources: w.flow.TrackReceived(int64(id), f.load.Size), id: id, began: f.now}
 			j.inSlot(j.handle)
 		}
 
@@ -268,7 +268,7 @@ func (w *worker) deliver(n int) {
 func (j *job) inSlot(step func()) {
 	w := j.w
 	w.slots.waiting = append(w.slots.waiting, func() {
-		j.ticket.Run(w.f.tb.Context(), nil, flow.Fresh)
+		j.resources.AcquireSlot(w.f.tb.Context(), nil, flow.Fresh)
 		step()
 	})
 	w.slots.grant(w.f.load.Slots)
@@ -276,7 +276,7 @@ func (j *job) inSlot(step func()) {
 
 // leaveSlot passes the job's slot on.
 func (j *job) leaveSlot() {
-	j.ticket.Pause()
+	j.resources.ReleaseSlot()
 	j.w.slots.used--
 	j.w.slots.grant(j.w.f.load.Slots)
 }
@@ -311,7 +311,7 @@ func (j *job) commit() {
 func (w *worker) count(j *job, n int) {
 	w.b.mu.Lock()
 	defer w.b.mu.Unlock()
-	w.b.countWaitingLocked(w.b.blame.isSuspect(int64(j.id)), n)
+	w.b.countWaitingLocked(w.b.history.failsAlone(int64(j.id)), n)
 }
 
 // call simulates one store request, which the client retries after a 429.
@@ -361,9 +361,9 @@ func (j *job) pause() {
 func (j *job) settle(settled func()) {
 	w := j.w
 	w.tokens.waiting = append(w.tokens.waiting, func() {
-		j.ticket.Settle()
+		j.resources.BeginSettlement()
 		w.f.after(w.f.latency(w.f.load.Broker), func() {
-			j.ticket.Close()
+			j.resources.Close()
 			settled()
 			w.tokens.used--
 			w.grantTokens()

@@ -110,7 +110,7 @@ func (b *Breaker) recordProbe(r Report) {
 			change = Change{Closed: true}
 		}
 		b.state = Trial
-		b.suspectsTurn = false
+		b.loneFailuresMayTry = false
 		b.broadcastLocked()
 	}
 
@@ -160,8 +160,8 @@ func (b *Breaker) endIdleTrial(inFlight int) {
 		b.broadcastLocked()
 	case idle:
 		change = b.rampLocked()
-	case b.blame.waiting > 0 && !b.suspectsTurn:
-		b.suspectsTurn = true
+	case b.history.waiting > 0 && !b.loneFailuresMayTry:
+		b.loneFailuresMayTry = true
 		b.broadcastLocked()
 	}
 

@@ -78,16 +78,16 @@ func TestBlame_Isolated(t *testing.T) {
 		want              bool
 	}{
 		"at first":                {failing: 1, inFlight: 1, after: time.Minute},
-		"alone":                   {failing: 1, inFlight: 1, after: rejectionTime, want: true},
-		"one of a few":            {failing: 4, inFlight: 4, after: rejectionTime, want: true},
+		"alone":                   {failing: 1, inFlight: 1, after: writeFailureTime, want: true},
+		"one of a few":            {failing: 4, inFlight: 4, after: writeFailureTime, want: true},
 		"one of many":             {failing: 5, inFlight: 5, after: time.Hour},
-		"the rest were abandoned": {failing: 5, inFlight: 1, after: 2 * rejectionTime},
+		"the rest were abandoned": {failing: 5, inFlight: 1, after: 2 * writeFailureTime},
 		"the rest have gone":      {failing: 5, inFlight: 1, after: time.Hour, want: true},
 	} {
-		b := blame{seen: map[int64]*failures{}, inFlight: func(message int64) bool { return message <= tt.inFlight }}
+		b := history{seen: map[int64]*failures{}, inFlight: func(message int64) bool { return message <= tt.inFlight }}
 		for message := range tt.failing {
 			b.failed(message+1, true, start)
 		}
-		require.Equal(t, tt.want, b.isolated(1, 5, start.Add(tt.after)), name)
+		require.Equal(t, tt.want, b.tooFewToTell(1, 5, start.Add(tt.after)), name)
 	}
 }

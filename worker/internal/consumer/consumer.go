@@ -55,13 +55,13 @@ type Consumer struct {
 	engine Engine
 	health *health
 
-	flow      *flow.Controller
-	breaker   *breaker.Breaker
-	waiting   *waitlist.List
-	receiver  *receiver.Receiver
-	deferrals *deferrals
-	lineup    lineup
-	sessions  *sessions // nil without sessions
+	flow           *flow.Controller
+	breaker        *breaker.Breaker
+	waiting        *waitlist.List
+	receiver       *receiver.Receiver
+	deferrals      *deferrals
+	crashIsolation crashIsolation
+	sessions       *sessions // nil without sessions
 
 	registered   chan struct{} // closed once the engine has recorded the consumer
 	registerOnce sync.Once
@@ -80,14 +80,14 @@ type Consumer struct {
 // New returns a consumer that has not been started. It does no I/O.
 func New(config Config, e Engine) *Consumer {
 	c := &Consumer{
-		config:     config,
-		engine:     e,
-		health:     newHealth(e.Observe),
-		lineup:     lineup{places: map[chan struct{}]int64{}},
-		registered: make(chan struct{}),
-		drain:      drain.New(),
-		forceStop:  make(chan struct{}),
-		abort:      make(chan struct{}),
+		config:         config,
+		engine:         e,
+		health:         newHealth(e.Observe),
+		crashIsolation: crashIsolation{places: map[chan struct{}]int64{}},
+		registered:     make(chan struct{}),
+		drain:          drain.New(),
+		forceStop:      make(chan struct{}),
+		abort:          make(chan struct{}),
 	}
 	c.stop = c.drain.Begun()
 	c.health.brokerAddress = config.Address
@@ -112,10 +112,10 @@ func New(config Config, e Engine) *Consumer {
 	})
 
 	c.waiting = waitlist.New(waitlist.Config{
-		Threshold: 2 * config.BreakerFailures,
-		Backoff:   config.ProbeBackoff,
-		Rest:      config.Policy.ProbeRest,
-		NextProbe: config.Policy.HoldFor,
+		Threshold:       2 * config.BreakerFailures,
+		Backoff:         config.ProbeBackoff,
+		WaitBeforeProbe: config.Policy.WaitBeforeProbe,
+		NextProbe:       config.Policy.HoldFor,
 		Notify: func(change waitlist.Change) {
 			if !c.stopping() { // returning the waiting messages is no recovery
 				c.health.outageChanged(change)

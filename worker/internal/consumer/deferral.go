@@ -54,8 +54,8 @@ type deferrals struct {
 	// partitioned disables deferral, because peeking a partitioned entity may miss messages.
 	partitioned atomic.Bool
 	// front is the highest sequence number received.
-	front atomic.Int64
-	// streak sets the pace of recalls. See [policy.RecallPause].
+	highestReceived atomic.Int64
+	// streak sets the pace of recalls. See [policy.DeferredReceivePause].
 	streak atomic.Int64
 	// contested is true if a streak has ended since the scan's last page.
 	contested atomic.Bool
@@ -96,7 +96,7 @@ func (f *deferrals) enabled() bool {
 
 // arrived notes a sequence number from the receive loop.
 func (f *deferrals) arrived(sequence int64) {
-	f.front.Store(max(f.front.Load(), sequence))
+	f.highestReceived.Store(max(f.highestReceived.Load(), sequence))
 	f.notePartition(sequence)
 
 	if f.scheduled.skip(sequence) != sequence { // the entity was created again, and reuses its numbers
@@ -187,7 +187,7 @@ func (f *deferrals) awaitPage(ctx context.Context, n int) {
 // it can be deferred. Only a worker that is currently receiving can tell.
 func (f *deferrals) inBacklog(m *azservicebus.ReceivedMessage) bool {
 	receiving := time.Since(f.c.health.lastMessage()) < policy.ScanPause
-	return receiving && m.State == azservicebus.MessageStateActive && SequenceOf(m) > f.front.Load()
+	return receiving && m.State == azservicebus.MessageStateActive && SequenceOf(m) > f.highestReceived.Load()
 }
 
 // peekOne returns the message with a sequence number, or nil if it is gone.

@@ -27,7 +27,7 @@ func RetryDeferred(ctx context.Context, r *azservicebus.Receiver, sequenceNumber
 		return errors.New("the message was not deferred by a worker")
 	case !note.Due.After(time.Now()):
 		return nil
-	case !(policy.Config{MaxDeliveries: maxDeliveryCount}).Spare(m.DeliveryCount):
+	case !(policy.Config{MaxDeliveries: maxDeliveryCount}).TwoDeliveriesLeft(m.DeliveryCount):
 		return errors.New("the message has too few deliveries left to change its due time")
 	}
 

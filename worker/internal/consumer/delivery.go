@@ -24,36 +24,36 @@ type delivery struct {
 	lockedAt time.Time // when the message or its session was locked
 	expires  time.Time // see [policy.Facts.Expires]; a peek does not show the entity's time to live
 
-	lock    lock
-	crashes *crashCounter // nil unless crashes are counted
-	ticket  *flow.Ticket
-	job     Job
-	place   chan struct{} // in the [lineup], or nil
+	lock           lock
+	crashes        *crashCounter // nil unless crashes are counted
+	resources      *flow.Resources
+	job            Job
+	isolationPlace chan struct{} // in the [lineup], or nil
 
-	kind      string // the route before any run, or else the subject: see [waitlist.List.Failing]
-	note      waitlist.Note
-	heldSince time.Time // see [policy.Facts.HeldSince]
-	began     time.Time // when the latest handler run began
-	probe     bool      // the message is probing a downstream outage
-	dropped   bool      // see [delivery.dropBody]
-	ran       func()    // ends [breaker.Breaker.Running]; nil outside the handler step
-	rejected  bool      // see [policy.Facts.Rejected]
-	recheck   bool      // see [Job.Recheck]
-	delayed   bool      // the delay before the next delivery has passed
-	warned    bool      // see [delivery.warnOfRestarts]
+	kind         string // the route before any run, or else the subject: see [waitlist.List.LikelyToFail]
+	note         waitlist.Note
+	heldSince    time.Time // see [policy.Facts.HeldSince]
+	began        time.Time // when the latest handler run began
+	probe        bool      // the message is probing a downstream outage
+	dropped      bool      // see [delivery.dropBody]
+	ran          func()    // ends [breaker.Breaker.Running]; nil outside the handler step
+	faultUnclear bool      // see [policy.Facts.FaultUnclear]
+	recheck      bool      // see [Job.Recheck]
+	delayed      bool      // the delay before the next delivery has passed
+	warned       bool      // see [delivery.warnOfRestarts]
 }
 
 // newDelivery puts a message in flight.
-func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, ticket *flow.Ticket) *delivery {
+func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, resources *flow.Resources) *delivery {
 	d := &delivery{c: c, message: m, original: m, sequence: SequenceOf(m), received: time.Now(), lock: l}
 	d.lockedAt = d.received
 	d.heldSince = d.received
 	d.expires = expiresAt(m)
 	d.note, _ = waitlist.ParseNote(d.sequence, m.ApplicationProperties[PropertyRetry])
 	d.note.Sequence = d.sequence
-	d.ticket = ticket
-	if d.fragile() {
-		ticket.Fragile()
+	d.resources = resources
+	if d.unsafeToReturn() {
+		resources.ExcludeFromReceiveAhead()
 	}
 	return d
 }
@@ -66,7 +66,7 @@ func (d *delivery) process(ctx context.Context) policy.Action {
 
 	switch d.job.Status().Cause {
 	case policy.CauseIgnored, policy.CauseRefused, policy.CauseRejected:
-		d.ticket.WithoutStore()
+		d.resources.WithoutStore()
 	}
 
 	d.job.Conclude(ctx)
@@ -92,9 +92,9 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 	action := d.attempt(ctx)
 	d.job.Release(ctx, action == policy.DeadLetter)
 	if hung := d.job.Status().Hung; hung != nil {
-		d.ticket.Surrender(hung)
+		d.resources.LeaveSlotToHungCall(hung)
 	}
-	d.ticket.Pause()
+	d.resources.ReleaseSlot()
 	d.queueForSettlement()
 
 	err := d.job.Send(ctx)
@@ -107,15 +107,15 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 // queueForSettlement waits until another message may be settled. Sessions have a separate limit,
 // and at shutdown all parked messages are abandoned concurrently.
 func (d *delivery) queueForSettlement() {
-	if d.c.sessions != nil || d.ticket.Parked() && d.c.stopping() {
+	if d.c.sessions != nil || d.resources.Parked() && d.c.stopping() {
 		return
 	}
-	d.ticket.Settle()
+	d.resources.BeginSettlement()
 }
 
 // attempt makes passes until this delivery is over, and returns how to settle it.
 func (d *delivery) attempt(ctx context.Context) policy.Action {
-	d.lineUp(ctx)
+	d.awaitCrashIsolation(ctx)
 	due := d.admit(ctx)
 	for passes := 1; ; passes++ {
 		runs := d.job.Status().Runs
@@ -125,12 +125,12 @@ func (d *delivery) attempt(ctx context.Context) policy.Action {
 		s := d.job.Status()
 		d.crashes.passed(ctx, s.Cause, s.Runs > runs)
 
-		switch plan := d.plan(passes); plan.Action {
+		switch plan := d.decide(passes); plan.Action {
 		case policy.Hold:
-			d.yieldLineup()
+			d.leaveIsolationBeforeWait()
 			due = d.hold(ctx, plan.Wait)
 		case policy.Retry, policy.Delay:
-			d.yieldLineup()
+			d.leaveIsolationBeforeWait()
 			due = d.wait(ctx, plan.Action)
 		case policy.Expire:
 			d.job.Interrupt(d.expired())
@@ -165,8 +165,8 @@ func (d *delivery) admit(ctx context.Context) bool {
 
 // pass makes one pass in a slot.
 func (d *delivery) pass(ctx context.Context) {
-	if d.shouldDeferUnrun() {
-		d.job.Interrupt(&Denial{Cause: policy.CauseHandlerOutage, Err: errSwamped})
+	if d.shouldDeferWithoutRunning() {
+		d.job.Interrupt(&Denial{Cause: policy.CauseHandlerOutage, Err: errDeferredWithoutRunning})
 		d.recordPass(d.job.Status())
 		return
 	}
@@ -181,38 +181,38 @@ func (d *delivery) pass(ctx context.Context) {
 	}
 	d.recheck = d.c.sessions != nil // the session may change hands before the next pass
 
-	d.rejected = false
+	d.faultUnclear = false
 	d.job.Pass(ctx, d)
 	d.recordPass(d.job.Status())
-	d.pause()
+	d.releaseSlot()
 }
 
 // plan returns the next step for the message, and records its due time in the note.
-func (d *delivery) plan(passes int) policy.Plan {
+func (d *delivery) decide(passes int) policy.Plan {
 	c, m, s := d.c, d.message, d.job.Status()
 	f := policy.Facts{
-		Cause:      s.Cause,
-		RetryAfter: s.RetryAfter,
-		Violation:  s.Violation,
-		Passes:     passes,
-		Runs:       s.Runs,
-		Claimed:    s.Claimed,
-		Unanswered: s.Unanswered,
-		Hung:       s.Hung != nil,
-		Deliveries: m.DeliveryCount,
-		HeldSince:  d.heldSince,
-		Expires:    d.expires,
-		Note:       d.note,
-		Deferrable: c.deferrals.enabled() && d.sequence != 0,
-		Recalled:   d.recalled(),
-		Delayed:    d.delayed,
-		Rejected:   d.rejected,
-		Probe:      d.probe,
-		LockLost:   d.lock.left() == 0,
-		Stopping:   c.stopping(),
-		Crowded:    c.flow.Crowded(),
-		Now:        time.Now(),
-		Jitter:     rand.Float64(),
+		Cause:        s.Cause,
+		RetryAfter:   s.RetryAfter,
+		Violation:    s.Violation,
+		Passes:       passes,
+		Runs:         s.Runs,
+		Claimed:      s.Claimed,
+		Unanswered:   s.Unanswered,
+		Hung:         s.Hung != nil,
+		Deliveries:   m.DeliveryCount,
+		HeldSince:    d.heldSince,
+		Expires:      d.expires,
+		Note:         d.note,
+		Deferrable:   c.deferrals.enabled() && d.sequence != 0,
+		WasDeferred:  d.wasDeferred(),
+		Delayed:      d.delayed,
+		FaultUnclear: d.faultUnclear,
+		Probe:        d.probe,
+		LockLost:     d.lock.left() == 0,
+		Stopping:     c.stopping(),
+		ManyParked:   c.flow.ManyParked(),
+		Now:          time.Now(),
+		Jitter:       rand.Float64(),
 	}
 
 	plan := c.config.Policy.Next(f)
@@ -254,8 +254,8 @@ func (d *delivery) settle(ctx context.Context, action policy.Action) Settlement 
 		InFlight:   d.c.flow.InFlight(),
 	})
 	d.reschedule(action, s)
-	d.leaveLineup()
-	d.ticket.Close()
+	d.leaveIsolation()
+	d.resources.Close()
 	return s
 }
 
@@ -264,7 +264,7 @@ func (d *delivery) settle(ctx context.Context, action policy.Action) Settlement 
 func (d *delivery) reschedule(action policy.Action, s Settlement) {
 	removed := s == Confirmed && (action == policy.Complete || action == policy.DeadLetter)
 	switch {
-	case removed, action != policy.Defer && !d.recalled():
+	case removed, action != policy.Defer && !d.wasDeferred():
 		d.c.waiting.Forget(d.sequence)
 	case d.c.stopping():
 	default:
@@ -275,13 +275,17 @@ func (d *delivery) reschedule(action policy.Action, s Settlement) {
 }
 
 // recalled reports whether the message was deferred and received by its sequence number.
-func (d *delivery) recalled() bool { return d.message.State == azservicebus.MessageStateDeferred }
+func (d *delivery) wasDeferred() bool { return d.message.State == azservicebus.MessageStateDeferred }
 
 // spare reports whether the message has at least two more deliveries.
-func (d *delivery) spare() bool { return d.c.config.Policy.Spare(d.message.DeliveryCount) }
+func (d *delivery) twoDeliveriesLeft() bool {
+	return d.c.config.Policy.TwoDeliveriesLeft(d.message.DeliveryCount)
+}
 
 // fragile reports whether returning the message to the queue might end it for good.
-func (d *delivery) fragile() bool { return !d.spare() || policy.Life(d.expires, time.Now()) <= 0 }
+func (d *delivery) unsafeToReturn() bool {
+	return !d.twoDeliveriesLeft() || policy.UsableTTL(d.expires, time.Now()) <= 0
+}
 
 func (d *delivery) waiter() waitlist.Message { return waiterOf(d.message, d.note) }
 

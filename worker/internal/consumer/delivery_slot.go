@@ -13,12 +13,12 @@ import (
 // A message that will probably fail, and perhaps slowly, holds nothing that healthy ones queue for.
 // It gives up its credit, runs in a limited share of the slots, and goes last in its partition.
 
-var errSwamped = errors.New("worker: the message was not run because many of its kind wait for an outage")
+var errDeferredWithoutRunning = errors.New("worker: the message was not run because many of its kind wait for an outage")
 
 // Failing implements [Gate]. A message in the lineup has to keep its order instead.
 func (d *delivery) Failing() bool {
-	hangsAlone := d.note.Blame != waitlist.Outage && d.note.Cause == policy.CauseHandlerTimeout.String()
-	return d.place == nil && (hangsAlone || d.c.waiting.Failing(d.kind, d.note))
+	hangsAlone := d.note.Diagnosis != waitlist.Outage && d.note.Cause == policy.CauseHandlerTimeout.String()
+	return d.isolationPlace == nil && (hangsAlone || d.c.waiting.LikelyToFail(d.kind, d.note))
 }
 
 // slotForPass waits for the slot in which a pass begins.
@@ -26,8 +26,8 @@ func (d *delivery) slotForPass(ctx context.Context) error {
 	priority := flow.Fresh
 	switch {
 	case d.Failing():
-		priority = d.standBack()
-	case (d.ticket.Parked() || d.recalled()) && d.place == nil: // shutdown would return a retry unprocessed
+		priority = d.parkAsLikelyToFail()
+	case (d.resources.Parked() || d.wasDeferred()) && d.isolationPlace == nil: // shutdown would return a retry unprocessed
 		priority = flow.Retried
 	}
 
@@ -50,33 +50,33 @@ func (d *delivery) slotForRun(ctx context.Context) error {
 
 	priority := flow.Resumed
 	if d.Failing() {
-		priority = d.standBack()
-		if d.ticket.Priority() != priority {
-			d.pause()
+		priority = d.parkAsLikelyToFail()
+		if d.resources.Priority() != priority {
+			d.releaseSlot()
 		}
 	}
 
-	if !d.ticket.RunFirst(ctx, d.Cutoff(), priority) { // it may have its partition's turn
+	if !d.resources.AcquireSlotFirst(ctx, d.Cutoff(), priority) { // it may have its partition's turn
 		return interruption(ctx)
 	}
 	return nil
 }
 
-// standBack lets other messages arrive in the place of a failing one, and returns its priority.
-func (d *delivery) standBack() flow.Priority {
-	if !d.recalled() || !d.c.flow.Crowded() { // the broker keeps deferred messages at no cost
-		d.ticket.Park()
+// parkAsLikelyToFail lets other messages arrive in the place of a failing one, and returns its priority.
+func (d *delivery) parkAsLikelyToFail() flow.Priority {
+	if !d.wasDeferred() || !d.c.flow.ManyParked() { // the broker keeps deferred messages at no cost
+		d.resources.Park()
 	}
 
-	if d.note.Blame == "" {
-		return flow.Suspect
+	if d.note.Diagnosis == "" {
+		return flow.LikelyToFail
 	}
 	return flow.Retried
 }
 
-// shouldDeferUnrun reports whether a failing message is better deferred than queued, because the
+// shouldDeferWithoutRunning reports whether a failing message is better deferred than queued, because the
 // queue would otherwise grow until receiving pauses.
-func (d *delivery) shouldDeferUnrun() bool {
-	return d.c.flow.Swamped() && d.c.deferrals.enabled() && d.note.Blame == "" && !d.ticket.Parked() && d.spare() &&
-		policy.Life(d.expires, time.Now()) > d.c.config.Policy.HoldLimit(d.message.DeliveryCount) && d.Failing()
+func (d *delivery) shouldDeferWithoutRunning() bool {
+	return d.c.flow.HasFailingBacklog() && d.c.deferrals.enabled() && d.note.Diagnosis == "" && !d.resources.Parked() && d.twoDeliveriesLeft() &&
+		policy.UsableTTL(d.expires, time.Now()) > d.c.config.Policy.HoldLimit(d.message.DeliveryCount) && d.Failing()
 }

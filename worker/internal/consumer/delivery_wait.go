@@ -26,19 +26,19 @@ const (
 // wait waits under the lock until the note is due, and reports whether another pass is.
 func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
 	switch {
-	case d.note.Blame == waitlist.Outage:
+	case d.note.Diagnosis == waitlist.Outage:
 		d.warnOfRestarts()
 	case action == policy.Retry:
 		d.job.Retrying()
 	}
 
-	d.ticket.Park()
+	d.resources.Park()
 	if d.shouldDropBody() {
 		d.dropBody()
 	}
 
 	due := d.c.waiting.Wait(ctx, d.c.stop, d.waiter())
-	if d.note.Blame == waitlist.Outage && !d.rejected {
+	if d.note.Diagnosis == waitlist.Outage && !d.faultUnclear {
 		// Otherwise the briefest wait for the store after a long outage would end the delivery.
 		d.heldSince = time.Now()
 	}
@@ -73,7 +73,7 @@ func (d *delivery) hold(ctx context.Context, wait time.Duration) bool {
 func (d *delivery) warnOfRestarts() {
 	if restarts, few := d.c.config.Policy.RestartsLeft(d.message.DeliveryCount); few && !d.warned {
 		d.warned = true
-		d.job.Endangered(restarts)
+		d.job.DeliveriesLow(restarts)
 	}
 }
 
@@ -81,16 +81,16 @@ func (d *delivery) warnOfRestarts() {
 // again may take a redelivery, so that needs deliveries and time to spare.
 func (d *delivery) shouldDropBody() bool {
 	c, s := d.c, d.job.Status()
-	long := time.Until(d.note.Due) > c.config.Policy.Backoff.Max || c.flow.Crowded()
-	reloadable := c.sessions == nil && !c.deferrals.partitioned.Load() && d.spare() &&
-		policy.Life(d.expires, d.note.Due) > 0
+	long := time.Until(d.note.Due) > c.config.Policy.Backoff.Max || c.flow.ManyParked()
+	reloadable := c.sessions == nil && !c.deferrals.partitioned.Load() && d.twoDeliveriesLeft() &&
+		policy.UsableTTL(d.expires, d.note.Due) > 0
 	return long && reloadable && len(d.message.Body) > smallBody && !s.Claimed && s.Hung == nil
 }
 
 // dropBody frees the message, keeping what is needed to plan for it.
 func (d *delivery) dropBody() {
 	d.job.Drop()
-	d.ticket.Resize(0)
+	d.resources.SetBodySize(0)
 
 	m := d.message
 	d.dropped = true
@@ -120,7 +120,7 @@ func (d *delivery) reloadBody(ctx context.Context) error {
 	}
 
 	m.DeliveryCount = d.message.DeliveryCount
-	d.ticket.Resize(len(m.Body))
+	d.resources.SetBodySize(len(m.Body))
 	d.dropped = false
 	d.message = m
 	return nil
@@ -140,7 +140,7 @@ func (d *delivery) awaitOutbox(ctx context.Context, unsent error) bool {
 			Detail:       textfmt.Clip(unsent.Error(), maxNoteDetail),
 		}
 
-		d.ticket.Park()
+		d.resources.Park()
 		if !d.c.waiting.Wait(ctx, d.c.stop, d.waiter()) {
 			return false
 		}

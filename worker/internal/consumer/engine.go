@@ -56,8 +56,8 @@ type Job interface {
 
 	// Retrying reports that the message waits for another pass.
 	Retrying()
-	// Endangered reports that the message waits for an outage, and survives only so many restarts.
-	Endangered(restarts int)
+	// DeliveriesLow reports that the message waits for an outage, and survives only so many restarts.
+	DeliveriesLow(restarts int)
 	// Drop forgets the message's content for a long wait. The job must not be Claimed or Hung.
 	Drop()
 
@@ -79,10 +79,10 @@ type Gate interface {
 	// Store runs step, which calls the store and returns what that revealed about its health. The
 	// blame says whether the circuit breaker, which sees all messages, attributes a failure to the
 	// store or the message.
-	Store(ctx context.Context, step func() breaker.Report) (breaker.Blame, error)
+	Store(ctx context.Context, step func() breaker.Report) (breaker.AtFault, error)
 	// Rerun is Store for a step that calls the handler, and so may be slow although the store is
 	// not.
-	Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error)
+	Rerun(ctx context.Context, step func() breaker.Report) (breaker.AtFault, error)
 	// Handler runs step, which calls the handler and may use the gate itself.
 	Handler(ctx context.Context, step func()) error
 	// BeforeRun must be called within Handler, just before each run of a handler or a reconciler.

@@ -25,7 +25,7 @@ func (d *delivery) Handler(ctx context.Context, step func()) error {
 	if err := d.slotForRun(ctx); err != nil {
 		return err
 	}
-	if !d.c.flow.Pace(ctx, d.Cutoff()) {
+	if !d.c.flow.AwaitRateLimit(ctx, d.Cutoff()) {
 		return interruption(ctx)
 	}
 
@@ -50,7 +50,7 @@ func (d *delivery) Handler(ctx context.Context, step func()) error {
 
 // Await implements [Gate].
 func (d *delivery) Await(ctx context.Context, ready <-chan struct{}) error {
-	d.stepAside(ctx)
+	d.releaseForWait(ctx)
 
 	select {
 	case <-ready:
@@ -62,7 +62,7 @@ func (d *delivery) Await(ctx context.Context, ready <-chan struct{}) error {
 
 // Queue implements [Gate].
 func (d *delivery) Queue(ctx context.Context, ready <-chan struct{}) error {
-	d.stepAside(ctx)
+	d.releaseForWait(ctx)
 
 	select {
 	case <-ready:
@@ -85,7 +85,7 @@ func (d *delivery) Drain() *drain.Drain { return d.c.drain }
 // Cutoff implements [Gate]. A message gets half the drain if no claim is at stake, or if it can ill
 // afford another delivery.
 func (d *delivery) Cutoff() <-chan struct{} {
-	if d.job.Status().NeedsClaim && !d.fragile() && d.place == nil {
+	if d.job.Status().NeedsClaim && !d.unsafeToReturn() && d.isolationPlace == nil {
 		return d.c.drain.Begun()
 	}
 	return d.c.drain.Halfway()
@@ -94,7 +94,7 @@ func (d *delivery) Cutoff() <-chan struct{} {
 // Sleep implements [Gate].
 func (d *delivery) Sleep(ctx context.Context, wait time.Duration) error {
 	d.c.waiting.EndProbe(d.sequence)
-	d.stepAside(ctx)
+	d.releaseForWait(ctx)
 
 	if !backoff.SleepUnless(ctx, d.c.stop, wait) {
 		return interruption(ctx)
@@ -102,22 +102,22 @@ func (d *delivery) Sleep(ctx context.Context, wait time.Duration) error {
 	return d.acquireSlot(ctx, nil, flow.Resumed)
 }
 
-// stepAside lets other messages run and arrive while d waits within a pass.
-func (d *delivery) stepAside(ctx context.Context) {
-	d.pause()
+// releaseForWait lets other messages run and arrive while d waits within a pass.
+func (d *delivery) releaseForWait(ctx context.Context) {
+	d.releaseSlot()
 	d.crashes.suspend(ctx)
-	if !d.c.flow.Crowded() {
-		d.ticket.Park()
+	if !d.c.flow.ManyParked() {
+		d.resources.Park()
 	}
 }
 
 // Store implements [Gate].
-func (d *delivery) Store(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+func (d *delivery) Store(ctx context.Context, step func() breaker.Report) (breaker.AtFault, error) {
 	return d.withPermit(ctx, func(breaker.Permit) breaker.Report { return step() })
 }
 
 // Rerun implements [Gate].
-func (d *delivery) Rerun(ctx context.Context, step func() breaker.Report) (breaker.Blame, error) {
+func (d *delivery) Rerun(ctx context.Context, step func() breaker.Report) (breaker.AtFault, error) {
 	return d.withPermit(ctx, func(p breaker.Permit) breaker.Report {
 		done := d.c.breaker.RunningWith(p)
 		defer done()
@@ -127,7 +127,7 @@ func (d *delivery) Rerun(ctx context.Context, step func() breaker.Report) (break
 }
 
 // withPermit runs step once the circuit breaker permits it and the lock is long enough.
-func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) breaker.Report) (breaker.Blame, error) {
+func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) breaker.Report) (breaker.AtFault, error) {
 	if d.ran != nil { // a slow claim is not a slow handler
 		d.ran()
 		defer func() { d.ran = d.c.breaker.Running() }()
@@ -147,15 +147,15 @@ func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) bre
 		return breaker.Neither, err
 	}
 
-	blame := d.c.breaker.Report(permit, step(permit))
+	atFault := d.c.breaker.Report(permit, step(permit))
 	switch {
-	case blame != breaker.Either:
-		return blame, nil
-	case d.note.OutOfPatience(): // on a quiet queue, no other message may ever decide it
+	case atFault != breaker.Either:
+		return atFault, nil
+	case d.note.FailedTooLong(): // on a quiet queue, no other message may ever decide it
 		return breaker.Message, nil
 	}
 
-	d.rejected = true
+	d.faultUnclear = true
 	return breaker.Store, nil // the job must not end as the message's fault
 }
 
@@ -167,11 +167,11 @@ func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 		return p, nil
 	}
 
-	d.pause()
+	d.releaseSlot()
 	d.crashes.suspend(ctx)
 
 	wait := ctx
-	if d.spare() && !d.job.Status().Claimed && policy.Life(d.expires, time.Now()) == policy.MaxHold {
+	if d.twoDeliveriesLeft() && !d.job.Status().Claimed && policy.UsableTTL(d.expires, time.Now()) == policy.MaxHold {
 		var cancel context.CancelFunc
 		wait, cancel = context.WithDeadline(ctx, d.heldSince.Add(c.config.Policy.HoldLimit(d.message.DeliveryCount)))
 		defer cancel()
@@ -184,7 +184,7 @@ func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 	case ctx.Err() != nil:
 		return p, interruption(ctx)
 	case d.job.Status().Claimed: // shutdown has ended the probes, and must not strand a call's result
-		return breaker.Exempt(d.sequence), nil
+		return breaker.UncountedPermit(d.sequence), nil
 	}
 	return p, &Denial{Cause: policy.CauseUnavailable, Err: err}
 }
@@ -208,16 +208,16 @@ func (d *delivery) acquireSlot(ctx context.Context, stop <-chan struct{}, p flow
 		return err
 	}
 
-	if !d.ticket.Run(ctx, stop, p) {
+	if !d.resources.AcquireSlot(ctx, stop, p) {
 		return interruption(ctx)
 	}
 	return nil
 }
 
 // pause frees the slot of d, unless a call that ignored its context still occupies it.
-func (d *delivery) pause() {
+func (d *delivery) releaseSlot() {
 	if d.job.Status().Hung == nil {
-		d.ticket.Pause()
+		d.resources.ReleaseSlot()
 	}
 }
 

@@ -73,9 +73,9 @@ func (h *health) breakerChanged(c breaker.Change) {
 	case c.Misconfigured:
 		cause = policy.CauseMisconfigured
 		detail = "the store is misconfigured. Receiving is paused until an operator fixes it"
-	case c.Rejected != 0:
+	case c.FailedMessage != 0:
 		detail = fmt.Sprintf("the store rejected the message with sequence number %d, and either may be at fault. "+
-			"Other messages are tried one at a time; no message is lost", c.Rejected)
+			"Other messages are tried one at a time; no message is lost", c.FailedMessage)
 	}
 	h.observe(Event{Kind: EventBreakerOpened, Cause: cause, Detail: detail, Err: c.Cause})
 

@@ -40,10 +40,10 @@ func (c *Consumer) Run(ctx context.Context) error {
 	loops.Go(func() { c.reportWaiting(ctx) })
 	if c.sessions == nil {
 		loops.Go(func() { c.deferrals.scanLoop(ctx) })
-		loops.Go(func() { c.deferrals.recallLoop(ctx, work) })
+		loops.Go(func() { c.deferrals.receiveLoop(ctx, work) })
 		loops.Go(func() {
 			c.receiver.Run(ctx, func(m []*azservicebus.ReceivedMessage, l *receiver.Link) {
-				c.start(work, m, l, c.flow.Receive)
+				c.receive(work, m, l, c.flow.TrackReceived)
 			})
 		})
 	} else {
@@ -128,11 +128,11 @@ func waitFor(done, abort <-chan struct{}, d time.Duration) bool {
 }
 
 // start processes each message on a pool goroutine, with the ticket that admit returns.
-func (c *Consumer) start(
+func (c *Consumer) receive(
 	work context.Context,
 	messages []*azservicebus.ReceivedMessage,
 	l *receiver.Link,
-	admit func(sequence int64, size int) *flow.Ticket,
+	track func(sequence int64, size int) *flow.Resources,
 ) {
 	c.starting.Lock()
 	defer c.starting.Unlock()
@@ -143,7 +143,7 @@ func (c *Consumer) start(
 	}
 
 	for _, m := range messages {
-		d := c.newDelivery(m, c.newMessageLock(m, l), admit(SequenceOf(m), len(m.Body)))
+		d := c.newDelivery(m, c.newMessageLock(m, l), track(SequenceOf(m), len(m.Body)))
 		c.deferrals.arrived(d.sequence)
 
 		c.deliveries.Add(1)
@@ -168,7 +168,7 @@ func (c *Consumer) reportWaiting(ctx context.Context) {
 			c.engine.Observe(Event{Kind: EventRetriesWaiting, Messages: waiting, Overdue: overdue})
 		}
 
-		if !c.flow.Full() {
+		if !c.flow.ParkedAtLimit() {
 			c.health.clear(partWaiting)
 			continue
 		}

@@ -48,7 +48,7 @@ func (d *delivery) recordPass(s Status) {
 	switch {
 	case s.Applied:
 		waiting.Succeeded(waitlist.Scope{Route: s.Route}, d.began)
-		waiting.Acquit(d.kind, d.began)
+		waiting.KindCommitted(d.kind, d.began)
 	case s.Doubted:
 		waiting.Doubted(s.Route, textfmt.ErrorText(s.Err))
 	case !s.Cause.Ended():
@@ -59,12 +59,12 @@ func (d *delivery) recordPass(s Status) {
 // recordFailure updates the retry note of d.
 func (d *delivery) recordFailure(s Status) {
 	n := &d.note
-	if n.Blame != "" && (s.Cause == policy.CauseStopped || s.Cause == policy.CauseUnavailable) {
+	if n.Diagnosis != "" && (s.Cause == policy.CauseStopped || s.Cause == policy.CauseUnavailable) {
 		return // an interruption does not change what is known about the handler's failure
 	}
 
 	n.LastFailure = d.c.waiting.Now()
-	if s.Violation.RulesOutOutage() && (n.Blame != "" || n.Cause != s.Cause.String()) {
+	if s.Violation.RulesOutOutage() && (n.Diagnosis != "" || n.Cause != s.Cause.String()) {
 		n.FirstFailure = n.LastFailure // an earlier outage must not use up the time for a violation
 	}
 	n.FirstFailure = cmp.Or(n.FirstFailure, n.LastFailure)
@@ -76,22 +76,22 @@ func (d *delivery) recordFailure(s Status) {
 	switch {
 	case s.Violation.RulesOutOutage(), !mayBeOutage:
 		n.Dependency = ""
-		n.Blame = ""
+		n.Diagnosis = ""
 	case s.Dependency != "":
 		n.Dependency = s.Dependency
-		n.Blame = waitlist.Outage
-	case n.Dependency != "", n.Blame == "":
+		n.Diagnosis = waitlist.Outage
+	case n.Dependency != "", n.Diagnosis == "":
 		// Commits during another kind of failure are no evidence about this one.
 		n.FirstFailure = n.LastFailure
 		n.Dependency = ""
-		n.Blame = waitlist.Undecided
+		n.Diagnosis = waitlist.Undecided
 	}
-	if s.Violation == policy.NoPartition && n.Blame == waitlist.Undecided {
-		n.Blame = waitlist.Outage
+	if s.Violation == policy.NoPartition && n.Diagnosis == waitlist.Undecided {
+		n.Diagnosis = waitlist.Outage
 	}
 
-	n.Blame, d.probe = d.c.waiting.Failed(*n)
-	if s.Cause.MayBeDownstream() && n.Blame != waitlist.Poison {
-		d.c.waiting.Suspect(d.kind, *n, cmp.Or(d.began, n.LastFailure))
+	n.Diagnosis, d.probe = d.c.waiting.Failed(*n)
+	if s.Cause.MayBeDownstream() && n.Diagnosis != waitlist.Poison {
+		d.c.waiting.KindFailed(d.kind, *n, cmp.Or(d.began, n.LastFailure))
 	}
 }

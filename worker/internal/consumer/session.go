@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// sessionTurn is how long a busy session is kept before others get a turn.
-	sessionTurn = time.Minute
+	// maxSessionTime is how long a busy session is kept before others get a turn.
+	maxSessionTime = time.Minute
 	// maxAhead bounds the messages that a session receives in one call, and its pending
 	// completions. maxAheadBytes bounds a batch by the size of the previous message.
 	maxAhead      = 32
@@ -93,22 +93,22 @@ func (s *session) run(ctx, work context.Context) {
 	ctx, end := s.c.untilBreakerOpens(ctx)
 	defer end()
 
-	turnEnds := time.Now().Add(sessionTurn)
-	var pace sessionPace
+	releaseAt := time.Now().Add(maxSessionTime)
+	var batching sessionBatching
 	for {
-		n, timeout := pace.next(s.c.sessions.Idle, s.c.sessions.idleAccepts.Load() == 0)
+		n, timeout := batching.next(s.c.sessions.Idle, s.c.sessions.idleAccepts.Load() == 0)
 		asked := time.Now()
 		s.buffer = s.receive(ctx, n, timeout)
 		filled := len(s.buffer) == n
 		if filled {
-			pace.received(s.buffer, time.Since(asked), s.c.config.Policy.Spare(s.buffer[n-1].DeliveryCount))
+			batching.received(s.buffer, time.Since(asked), s.c.config.Policy.TwoDeliveriesLeft(s.buffer[n-1].DeliveryCount))
 		}
 
 		for len(s.buffer) > 0 {
 			m := s.buffer[0]
 			s.buffer[0] = nil
 			s.buffer = s.buffer[1:]
-			if ctx.Err() != nil || !s.handle(ctx, work, m) || time.Now().After(turnEnds) {
+			if ctx.Err() != nil || !s.handle(ctx, work, m) || time.Now().After(releaseAt) {
 				return
 			}
 		}
@@ -119,8 +119,8 @@ func (s *session) run(ctx, work context.Context) {
 	}
 }
 
-// A sessionPace chooses how many messages a session asks for and how long it waits for them.
-type sessionPace struct {
+// A sessionBatching chooses how many messages a session asks for and how long it waits for them.
+type sessionBatching struct {
 	messages  int
 	roundTrip time.Duration // of the first receive call
 	streaming bool          // the latest follow-up call did not have to wait for a sender
@@ -129,7 +129,7 @@ type sessionPace struct {
 
 // next returns the size and timeout of the next receive call. A session has no end marker, so if
 // other sessions may be waiting, a silence of a few round trips counts as its end.
-func (p *sessionPace) next(idle time.Duration, contended bool) (n int, timeout time.Duration) {
+func (p *sessionBatching) next(idle time.Duration, contended bool) (n int, timeout time.Duration) {
 	switch {
 	case p.messages == 0:
 		return 1, idle
@@ -142,9 +142,9 @@ func (p *sessionPace) next(idle time.Duration, contended bool) (n int, timeout t
 }
 
 // prompt is the time within which a message arrives if it is already in the session.
-func (p *sessionPace) prompt() time.Duration { return 2 * (p.roundTrip + time.Millisecond) }
+func (p *sessionBatching) prompt() time.Duration { return 2 * (p.roundTrip + time.Millisecond) }
 
-func (p *sessionPace) received(batch []*azservicebus.ReceivedMessage, took time.Duration, spare bool) {
+func (p *sessionBatching) received(batch []*azservicebus.ReceivedMessage, took time.Duration, twoDeliveriesLeft bool) {
 	if p.messages == 0 {
 		p.roundTrip = took
 	}
@@ -155,7 +155,7 @@ func (p *sessionPace) received(batch []*azservicebus.ReceivedMessage, took time.
 	// singly, so a poison message cannot use up the deliveries of those behind it.
 	last := batch[len(batch)-1]
 	p.batch = 1
-	if last.DeliveryCount == 1 && spare {
+	if last.DeliveryCount == 1 && twoDeliveriesLeft {
 		p.batch = min(maxAheadBytes/(len(last.Body)+1)+1, maxAhead)
 	}
 }
@@ -208,13 +208,13 @@ func (s *session) handle(ctx, work context.Context, m *azservicebus.ReceivedMess
 	if s.unconfirmed.Load() || s.mark.passed(m) {
 		return false
 	}
-	if err := s.mark.setIfEndangered(ctx, m); err != nil {
+	if err := s.mark.setOnLastDeliveries(ctx, m); err != nil {
 		s.connection.fault.Store(&err)
 		return false
 	}
 
 	s.c.health.noticed(receiver.Notice{Kind: receiver.Arrived})
-	d := s.c.newDelivery(m, s.lock, s.c.flow.Admit(SequenceOf(m), len(m.Body), s.yield))
+	d := s.c.newDelivery(m, s.lock, s.c.flow.Track(SequenceOf(m), len(m.Body), s.yield))
 	d.crashes = s.mark.crashCounter(d.sequence)
 	d.recheck = !s.caughtUp
 	d.lockedAt = s.accepted

@@ -24,12 +24,12 @@ const exclusive = math.MaxInt32
 // claim that the dead process left. Such a pass is no evidence either way: it does not clear the
 // count, and a kill during it does not raise it.
 type crashCounter struct {
-	mark     *sessionMark
-	sequence int64
-	crashes  int       // that have happened
-	clean    markState // the state without a count
-	weight   int64     // held of sessions.isolation; 0 unless counting
-	unrun    bool      // it is implicated, and nothing counts until its handler or reconciler runs
+	mark        *sessionMark
+	sequence    int64
+	crashes     int       // that have happened
+	clean       markState // the state without a count
+	weight      int64     // held of sessions.isolation; 0 unless counting
+	awaitingRun bool      // it is implicated, and nothing counts until its handler or reconciler runs
 }
 
 func (m *sessionMark) crashCounter(sequence int64) *crashCounter {
@@ -86,14 +86,14 @@ func (c *crashCounter) begin(ctx context.Context) error {
 func (c *crashCounter) admitted(ctx context.Context) {
 	if c != nil && c.crashes > 0 {
 		c.suspend(ctx)
-		c.unrun = true
+		c.awaitingRun = true
 	}
 }
 
 // running resumes counting for an implicated message whose handler or reconciler is about to run.
 func (c *crashCounter) running(ctx context.Context) {
-	if c != nil && c.unrun {
-		c.unrun = false
+	if c != nil && c.awaitingRun {
+		c.awaitingRun = false
 		_ = c.record(ctx, c.crashes+1) // at worst, one crash is not counted
 	}
 }
@@ -121,7 +121,7 @@ func (c *crashCounter) passed(ctx context.Context, cause policy.Cause, ran bool)
 
 	if cause.Ended() || ran && !cause.CutShort() {
 		c.crashes = 0
-		c.unrun = false
+		c.awaitingRun = false
 	}
 	c.suspend(ctx)
 }
@@ -129,7 +129,7 @@ func (c *crashCounter) passed(ctx context.Context, cause policy.Cause, ran bool)
 // record stores the count that the next process would find.
 func (c *crashCounter) record(ctx context.Context, crashes int) error {
 	switch {
-	case c.unrun:
+	case c.awaitingRun:
 		return nil
 	case crashes == 0:
 		return c.mark.write(ctx, c.clean)

@@ -98,9 +98,9 @@ func (m *sessionMark) read(ctx context.Context) (markState, error) {
 	return s, nil
 }
 
-// setIfEndangered marks a message if this may be the last delivery that a worker sees.
-func (m *sessionMark) setIfEndangered(ctx context.Context, message *azservicebus.ReceivedMessage) error {
-	if m == nil || m.c.config.Policy.Spare(message.DeliveryCount) {
+// setOnLastDeliveries marks a message if this may be the last delivery that a worker sees.
+func (m *sessionMark) setOnLastDeliveries(ctx context.Context, message *azservicebus.ReceivedMessage) error {
+	if m == nil || m.c.config.Policy.TwoDeliveriesLeft(message.DeliveryCount) {
 		return nil
 	}
 	return m.set(ctx, *message.SequenceNumber)

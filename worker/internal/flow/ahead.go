@@ -44,8 +44,8 @@ type ahead struct {
 	// size follows the largest bodies at once, and smaller ones gradually.
 	size int64
 	// patience is how long a pause may last. paused is when the latest longer one began.
-	patience time.Duration
-	paused   time.Time
+	idleLimit time.Duration
+	paused    time.Time
 }
 
 // snapshot returns the credits in use and the extra credits at one instant.
@@ -98,13 +98,13 @@ func (a *ahead) finished(running, settling time.Duration) {
 // watchLocked schedules expire. If the credits were needed again soon after they last expired, it
 // waits out such pauses from now on, or every burst would cost a connection.
 func (a *ahead) watchLocked() {
-	a.patience = aheadHorizon
+	a.idleLimit = aheadHorizon
 	if pause := time.Since(a.paused); pause < maxAheadPause {
-		a.patience = min(2*pause, maxAheadPause)
+		a.idleLimit = min(2*pause, maxAheadPause)
 	}
 
 	a.watched = true
-	time.AfterFunc(a.patience, a.expire)
+	time.AfterFunc(a.idleLimit, a.expire)
 }
 
 // wantedLocked returns how many extra credits the current rate needs.
@@ -136,7 +136,7 @@ func (a *ahead) setLocked(extra int) {
 func (a *ahead) expire() {
 	a.mu.Lock()
 	last := a.settled[len(a.settled)-1]
-	left := a.patience - time.Since(last)
+	left := a.idleLimit - time.Since(last)
 	had := a.extra > 0
 	a.watched = had && left > 0
 	if a.watched {

@@ -1,7 +1,7 @@
 // Package flow decides how much work a consumer takes on. Credits limit how many messages are
 // received, slots how many run, the rate limit how often, and tokens how many are being settled.
 //
-// A delivery holds its share of these through its [Ticket], and nothing else can change that share.
+// A delivery holds its share of these through its [Resources], and nothing else can change that share.
 package flow
 
 import (
@@ -16,8 +16,8 @@ import (
 const (
 	// Beyond crowdedPerSlot parked deliveries per slot, or crowdedBytes of their bodies, the worker
 	// avoids parking more: short waits are deferred too, and bodies are dropped.
-	crowdedPerSlot = 32
-	crowdedBytes   = 32 << 20
+	manyParkedPerSlot = 32
+	manyParkedBytes   = 32 << 20
 	// maxParkedBytes bounds the bodies that cannot be dropped. Receiving pauses beyond it.
 	maxParkedBytes = 128 << 20
 )
@@ -88,16 +88,16 @@ func (f *Controller) Credits() *Credits { return f.credits }
 func (f *Controller) Room() int { return f.roomBeside(f.ahead.snapshot()) }
 
 func (f *Controller) roomBeside(used, ahead int) int {
-	if f.Full() {
+	if f.ParkedAtLimit() {
 		return 0
 	}
 	return f.config.StoreRoom(used, ahead)
 }
 
-// MayRecall reports whether another deferred message may be received against the given credits.
+// MayReceiveDeferred reports whether another deferred message may be received against the given credits.
 // Messages on their last deliveries cannot be deferred again, so they leave a quarter of the
 // parking limits to new ones.
-func (f *Controller) MayRecall(c *Credits) bool {
+func (f *Controller) MayReceiveDeferred(c *Credits) bool {
 	messages, bytes := f.Parked()
 	return f.config.StoreRoom(c.InUse(), 0) > 0 && messages <= f.config.MaxParked*3/4 && bytes <= maxParkedBytes*3/4
 }
@@ -126,9 +126,9 @@ func (f *Controller) Reserve(ctx context.Context) bool {
 	return false
 }
 
-// Pace waits until the next handler run may start. It returns false if ctx ends or stop is closed
+// AwaitRateLimit waits until the next handler run may start. It returns false if ctx ends or stop is closed
 // first.
-func (f *Controller) Pace(ctx context.Context, stop <-chan struct{}) bool {
+func (f *Controller) AwaitRateLimit(ctx context.Context, stop <-chan struct{}) bool {
 	if f.limiter == nil {
 		return true
 	}
@@ -152,19 +152,19 @@ func (f *Controller) Parked() (messages int, bytes int64) {
 	return int(f.parked.messages.Load()), f.parked.bytes.Load()
 }
 
-// Crowded reports whether so much is parked that the consumer should avoid parking more.
-func (f *Controller) Crowded() bool {
+// ManyParked reports whether so much is parked that the consumer should avoid parking more.
+func (f *Controller) ManyParked() bool {
 	messages, bytes := f.Parked()
-	return messages >= min(crowdedPerSlot*f.config.Concurrency, (f.config.MaxParked+1)/2) || bytes >= crowdedBytes
+	return messages >= min(manyParkedPerSlot*f.config.Concurrency, (f.config.MaxParked+1)/2) || bytes >= manyParkedBytes
 }
 
-// Swamped reports whether the worker is crowded, and more suspects queue than there are slots.
-func (f *Controller) Swamped() bool {
-	return f.Crowded() && f.slots.queued(Suspect) > f.config.Concurrency
+// HasFailingBacklog reports whether the worker is crowded, and more suspects queue than there are slots.
+func (f *Controller) HasFailingBacklog() bool {
+	return f.ManyParked() && f.slots.queued(LikelyToFail) > f.config.Concurrency
 }
 
-// Full reports whether so much is parked that receiving must pause.
-func (f *Controller) Full() bool {
+// ParkedAtLimit reports whether so much is parked that receiving must pause.
+func (f *Controller) ParkedAtLimit() bool {
 	messages, bytes := f.Parked()
 	return messages >= f.config.MaxParked || bytes >= maxParkedBytes
 }

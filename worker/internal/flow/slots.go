@@ -16,12 +16,12 @@ const (
 	Resumed
 	// Retried is for a message that has waited after a failure.
 	Retried
-	// Suspect is for a message that has not failed, but probably will.
-	Suspect
+	// LikelyToFail is for a message that has not failed, but probably will.
+	LikelyToFail
 )
 
 // A lane is a queue for slots. Resumed messages share that of fresh ones.
-type lane struct {
+type slotQueue struct {
 	waiting []chan struct{}
 	running int
 	served  uint64 // the number of the latest grant to this lane
@@ -35,15 +35,15 @@ type slots struct {
 
 	mu     sync.Mutex
 	used   int
-	lanes  [Suspect + 1]lane
+	queues [LikelyToFail + 1]slotQueue
 	grants uint64
 }
 
-func (s *slots) laneOf(p Priority) *lane {
+func (s *slots) queueOf(p Priority) *slotQueue {
 	if p == Resumed {
 		p = Fresh
 	}
-	return &s.lanes[p]
+	return &s.queues[p]
 }
 
 // acquire takes a slot. It returns false if ctx ends or stop is closed while it waits.
@@ -67,9 +67,9 @@ func (s *slots) await(ctx context.Context, stop <-chan struct{}, p Priority, gra
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	l := s.laneOf(p)
-	if i := slices.Index(l.waiting, granted); i >= 0 {
-		l.waiting = slices.Delete(l.waiting, i, i+1)
+	q := s.queueOf(p)
+	if i := slices.Index(q.waiting, granted); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
 		return false
 	}
 	return true // granted in the meantime
@@ -81,18 +81,18 @@ func (s *slots) request(p Priority, first bool) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	l := s.laneOf(p)
+	q := s.queueOf(p)
 	if s.hasRoomLocked(p) {
 		s.used++
-		l.running++
+		q.running++
 		return nil
 	}
 
 	granted := make(chan struct{})
 	if first {
-		l.waiting = slices.Insert(l.waiting, 0, granted)
+		q.waiting = slices.Insert(q.waiting, 0, granted)
 	} else {
-		l.waiting = append(l.waiting, granted)
+		q.waiting = append(q.waiting, granted)
 	}
 	return granted
 }
@@ -102,7 +102,7 @@ func (s *slots) release(p Priority) {
 	defer s.mu.Unlock()
 
 	s.used--
-	s.laneOf(p).running--
+	s.queueOf(p).running--
 	s.grantLocked()
 }
 
@@ -110,7 +110,7 @@ func (s *slots) release(p Priority) {
 func (s *slots) queued(p Priority) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.laneOf(p).waiting)
+	return len(s.queueOf(p).waiting)
 }
 
 // resize changes the capacity. Slots that are in use beyond it are not granted again.
@@ -123,14 +123,14 @@ func (s *slots) resize(capacity int) {
 }
 
 func (s *slots) hasRoomLocked(p Priority) bool {
-	retries, suspects := s.lanes[Retried].running, s.lanes[Suspect].running
+	retries, likelyFailures := s.queues[Retried].running, s.queues[LikelyToFail].running
 	switch {
 	case s.used >= s.capacity:
 		return false
 	case p == Retried && retries >= max(s.capacity*3/4, 1):
 		return false
-	case p == Retried, p == Suspect:
-		return retries+suspects < max(s.capacity*7/8, 1)
+	case p == Retried, p == LikelyToFail:
+		return retries+likelyFailures < max(s.capacity*7/8, 1)
 	}
 	return true
 }
@@ -138,11 +138,11 @@ func (s *slots) hasRoomLocked(p Priority) bool {
 // grantLocked gives each free slot to the lane that has gone longest without one.
 func (s *slots) grantLocked() {
 	for {
-		var next *lane
-		for p := range s.lanes {
-			l := &s.lanes[p]
-			if len(l.waiting) > 0 && s.hasRoomLocked(Priority(p)) && (next == nil || l.served < next.served) {
-				next = l
+		var next *slotQueue
+		for p := range s.queues {
+			q := &s.queues[p]
+			if len(q.waiting) > 0 && s.hasRoomLocked(Priority(p)) && (next == nil || q.served < next.served) {
+				next = q
 			}
 		}
 		if next == nil {

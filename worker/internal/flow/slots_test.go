@@ -18,21 +18,21 @@ func TestSlots_RetriesLeaveRoomForNewMessages(t *testing.T) {
 	require.True(t, s.acquire(t.Context(), nil, Fresh))
 }
 
-func TestSlots_SuspectsLeaveRoomForNewMessages(t *testing.T) {
+func TestSlots_LikelyFailuresLeaveRoomForNewMessages(t *testing.T) {
 	s := &slots{capacity: 8}
 	for range 6 {
 		require.Nil(t, s.request(Retried, false))
 	}
-	require.Nil(t, s.request(Suspect, false), "retries leave room for a suspect")
+	require.Nil(t, s.request(LikelyToFail, false), "retries leave room for a suspect")
 
-	suspect, another, retry := s.request(Suspect, false), s.request(Suspect, false), s.request(Retried, false)
-	require.False(t, supervise.Closed(suspect))
+	likelyFailure, another, retry := s.request(LikelyToFail, false), s.request(LikelyToFail, false), s.request(Retried, false)
+	require.False(t, supervise.Closed(likelyFailure))
 	require.Nil(t, s.request(Fresh, false))
 
 	s.release(Retried)
 	s.release(Retried)
 	require.True(t, supervise.Closed(retry))
-	require.True(t, supervise.Closed(suspect))
+	require.True(t, supervise.Closed(likelyFailure))
 	require.False(t, supervise.Closed(another))
 }
 

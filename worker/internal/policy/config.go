@@ -26,10 +26,10 @@ type Config struct {
 	Sessions bool
 }
 
-// Spare reports whether a message is known to have at least two more deliveries. It can then be
+// TwoDeliveriesLeft reports whether a message is known to have at least two more deliveries. It can then be
 // abandoned and still survive one lost delivery, as when a receiver is replaced while the message
 // is in transit.
-func (c Config) Spare(deliveries uint32) bool {
+func (c Config) TwoDeliveriesLeft(deliveries uint32) bool {
 	return deliveries > 0 && int64(deliveries)+1 < int64(c.MaxDeliveries)
 }
 
@@ -39,9 +39,9 @@ func (c Config) HoldLimit(delivery uint32) time.Duration {
 	return backoff.Policy{Base: c.HoldFor, Max: MaxHold}.Bound(int(delivery) - 1)
 }
 
-// ProbeRest returns how long a message stays deferred before it may spend the given delivery on a
+// WaitBeforeProbe returns how long a message stays deferred before it may spend the given delivery on a
 // probe. Otherwise the only waiting message would lose a delivery with every restart.
-func (c Config) ProbeRest(delivery uint32) time.Duration {
+func (c Config) WaitBeforeProbe(delivery uint32) time.Duration {
 	spent := max(delivery, 1) - 1
 	if !c.lowOnDeliveries(spent) {
 		return 0
@@ -53,7 +53,7 @@ func (c Config) ProbeRest(delivery uint32) time.Duration {
 // given delivery, and whether an operator should be told. Service Bus counts every way of returning
 // it that the client offers, except closing a session.
 func (c Config) RestartsLeft(delivery uint32) (n int, few bool) {
-	few = !c.Sessions && delivery > 0 && (c.lowOnDeliveries(delivery) || !c.Spare(delivery))
+	few = !c.Sessions && delivery > 0 && (c.lowOnDeliveries(delivery) || !c.TwoDeliveriesLeft(delivery))
 	return max(c.MaxDeliveries-int(delivery), 0), few
 }
 

@@ -14,11 +14,11 @@ type situation struct {
 	// delayed is true if the message has already waited for its next delivery, or cannot.
 	delayed bool
 	// pinned is true if a claim is held, whose uncommitted result would be lost with this delivery.
-	pinned bool
+	claimed bool
 	// spreadLeft is true if the message has been held for less than Retry.Spread or Retry.HoldFor.
 	spreadLeft bool
 	// early is true if the message has reached its last delivery before Retry.Spread has passed.
-	early bool
+	lastCameEarly bool
 	// deliveries is the delivery count, including this delivery, or 0 if unknown.
 	deliveries    uint32
 	maxDeliveries int
@@ -32,7 +32,9 @@ func (s situation) last() bool {
 
 func (s situation) lost() bool { return s.lockLost || s.cause == CauseLockLost }
 
-func (s situation) spare() bool { return Config{MaxDeliveries: s.maxDeliveries}.Spare(s.deliveries) }
+func (s situation) twoDeliveriesLeft() bool {
+	return Config{MaxDeliveries: s.maxDeliveries}.TwoDeliveriesLeft(s.deliveries)
+}
 
 // decide returns the action for a situation, before deferral is considered. An unknown cause leaves
 // the message unsettled.
@@ -42,7 +44,7 @@ func decide(s situation) Action {
 	}
 
 	// The result of a claimed run exists only in this process, so a redelivery could not commit it.
-	if s.pinned && !s.stopping && (s.cause == CauseUncertain || s.cause == CauseStateMoved) {
+	if s.claimed && !s.stopping && (s.cause == CauseUncertain || s.cause == CauseStateMoved) {
 		if s.triesLeft || s.spreadLeft {
 			return Retry
 		}
@@ -79,10 +81,10 @@ func decide(s situation) Action {
 	case CauseUnavailable, CauseMisconfigured:
 		// The last two deliveries are held for as long as the process lives. If the last were
 		// abandoned or lost, the broker would dead-letter the message for a fault of the store.
-		if !s.stopping && (s.holdLeft || s.pinned || !s.spare()) {
+		if !s.stopping && (s.holdLeft || s.claimed || !s.twoDeliveriesLeft()) {
 			return Hold
 		}
-		if s.pinned && s.cause == CauseUnavailable { // until the drain ends
+		if s.claimed && s.cause == CauseUnavailable { // until the drain ends
 			return Hold
 		}
 		return abandonOrLeave(s)
@@ -106,7 +108,7 @@ func giveUp(s situation) Action {
 func giveUpLater(s situation) Action {
 	switch {
 	case s.stopping:
-	case s.early:
+	case s.lastCameEarly:
 		return Retry
 	case !s.last() && !s.delayed:
 		return Delay

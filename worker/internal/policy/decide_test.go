@@ -120,7 +120,7 @@ func TestDecide_ChoosesAction(t *testing.T) {
 		{"store misconfigured", last(situation{cause: CauseMisconfigured, holdLeft: true}), Hold},
 		{"lock too short", first(situation{cause: CauseLockTooShort}), Abandon},
 		{"lock too short on the last delivery", last(situation{cause: CauseLockTooShort}), Leave},
-		{"claim, outage, shutdown", first(situation{cause: CauseUnavailable, pinned: true, stopping: true}), Hold},
+		{"claim, outage, shutdown", first(situation{cause: CauseUnavailable, claimed: true, stopping: true}), Hold},
 		{"interrupted", first(situation{cause: CauseStopped, stopping: true}), Abandon},
 		{"interrupted on the last delivery", last(situation{cause: CauseStopped, stopping: true}), Leave},
 		{"claimed elsewhere", last(situation{cause: CauseInProgress, holdLeft: true}), Retry},
@@ -129,20 +129,20 @@ func TestDecide_ChoosesAction(t *testing.T) {
 		{"claim in doubt", first(situation{cause: CauseClaimExpired, triesLeft: true, holdLeft: true}), DeadLetter},
 		{
 			"a claim result is retried in place",
-			first(situation{cause: CauseUncertain, pinned: true, spreadLeft: true}),
+			first(situation{cause: CauseUncertain, claimed: true, spreadLeft: true}),
 			Retry,
 		},
 		{
 			"a claim result is not held longer on later deliveries",
-			first(situation{cause: CauseUncertain, pinned: true, holdLeft: true}),
+			first(situation{cause: CauseUncertain, claimed: true, holdLeft: true}),
 			DeadLetter,
 		},
 		{
 			"a claim result is dead-lettered after the spread",
-			first(situation{cause: CauseUncertain, pinned: true}),
+			first(situation{cause: CauseUncertain, claimed: true}),
 			DeadLetter,
 		},
-		{"a claim result outlasts a store outage", first(situation{cause: CauseUnavailable, pinned: true}), Hold},
+		{"a claim result outlasts a store outage", first(situation{cause: CauseUnavailable, claimed: true}), Hold},
 		{"no cause", first(situation{}), Leave},
 	}
 
@@ -163,7 +163,7 @@ func TestDecide_Invariants(t *testing.T) {
 			require.Equal(t, Leave, a, "settled without a lock: "+name)
 		}
 
-		if s.stopping && (!s.pinned || s.cause != CauseUnavailable) {
+		if s.stopping && (!s.claimed || s.cause != CauseUnavailable) {
 			require.NotContains(t, []Action{Retry, Hold, Delay}, a, "waits during shutdown: "+name)
 		}
 
@@ -202,7 +202,7 @@ func allSituations() func(func(situation) bool) {
 						delayed:       bits&16 > 0,
 						deliveries:    d,
 						maxDeliveries: 10,
-						pinned:        bits&32 > 0,
+						claimed:       bits&32 > 0,
 						spreadLeft:    bits&64 > 0,
 					}
 

@@ -16,32 +16,32 @@ const (
 	contendedRuns = 20
 )
 
-// Life returns how long from now a message may be due and still be received again, up to MaxHold.
+// UsableTTL returns how long from now a message may be due and still be received again, up to MaxHold.
 // It is negative if it is too late already. expires is as in [Facts].
-func Life(expires, now time.Time) time.Duration {
+func UsableTTL(expires, now time.Time) time.Duration {
 	if expires.IsZero() {
 		return MaxHold
 	}
 	return min(expires.Add(-expiryMargin).Sub(now), MaxHold)
 }
 
-func (f Facts) life() time.Duration { return Life(f.Expires, f.Now) }
+func (f Facts) usableTTL() time.Duration { return UsableTTL(f.Expires, f.Now) }
 
 // risksExpiry reports whether p returns a message too late for another delivery. A deferral never
 // does.
 func risksExpiry(f Facts, p Plan) bool {
 	switch p.Action {
 	case Abandon, Leave:
-		return f.life() <= 0
+		return f.usableTTL() <= 0
 	case Delay:
-		return f.life() <= p.Wait
+		return f.usableTTL() <= p.Wait
 	default:
 		return false
 	}
 }
 
 // keep returns the plan for a message that must not be returned. wait is the wait before a retry.
-func keep(f Facts, wait time.Duration) Plan {
+func planNearExpiry(f Facts, wait time.Duration) Plan {
 	left := f.Expires.Sub(f.Now)
 	switch {
 	case f.Stopping:

@@ -83,40 +83,42 @@ type Facts struct {
 	Expires time.Time
 	// Note is the message's retry state, with this pass recorded.
 	Note waitlist.Note
-	// Deferrable is true if a deferred message would be found again. Recalled is true if this one
+	// Deferrable is true if a deferred message would be found again. WasDeferred is true if this one
 	// was.
-	Deferrable bool
-	Recalled   bool
+	Deferrable  bool
+	WasDeferred bool
 	// Delayed is true if the wait before the next delivery has passed.
 	Delayed bool
 	// Probe is true if the message is probing a downstream outage.
 	Probe bool
 	// Rejected is true if the store has long rejected this message, and no other shows who is at
 	// fault.
-	Rejected bool
+	FaultUnclear bool
 	// LockLost is true if the message can no longer be settled.
 	LockLost bool
 
 	// Stopping is true during shutdown, when only a claim may wait, and only for the store.
 	Stopping bool
-	// Crowded is true if the worker should avoid parking more messages.
-	Crowded bool
-	Now     time.Time
+	// ManyParked is true if the worker should avoid parking more messages.
+	ManyParked bool
+	Now        time.Time
 	// Jitter is a random number in [0, 1).
 	Jitter float64
 }
 
 // inOutage reports whether the pass's failure is put down to a downstream outage.
 func (f Facts) inOutage() bool {
-	return f.Note.Blame == waitlist.Outage && (f.Cause.MayBeDownstream() || f.Violation.MayBeOutage())
+	return f.Note.Diagnosis == waitlist.Outage && (f.Cause.MayBeDownstream() || f.Violation.MayBeOutage())
 }
 
 // brief reports whether the message is retried only for violationTime.
-func (f Facts) brief() bool { return f.Violation == BadRow || f.Violation == NoValue && !f.inOutage() }
+func (f Facts) briefViolation() bool {
+	return f.Violation == BadRow || f.Violation == NoValue && !f.inOutage()
+}
 
 // Next returns the plan for a message. The caller carries it out as it is.
 func (c Config) Next(f Facts) Plan {
-	if f.brief() {
+	if f.briefViolation() {
 		c.Spread = min(c.Spread, violationTime)
 	}
 
@@ -124,10 +126,10 @@ func (c Config) Next(f Facts) Plan {
 	p := c.plan(f, s, wait)
 
 	if !s.lost() && risksExpiry(f, p) {
-		return keep(f, wait)
+		return planNearExpiry(f, wait)
 	}
 	if p.Action == Abandon || p.Action == Leave {
-		p.Wait = min(p.Wait, max(f.life(), 0)) // a recalled message stays deferred until it is due
+		p.Wait = min(p.Wait, max(f.usableTTL(), 0)) // a recalled message stays deferred until it is due
 	}
 	return p
 }
@@ -137,9 +139,9 @@ func (c Config) plan(f Facts, s situation, wait time.Duration) Plan {
 	p := Plan{Action: decide(s), Wait: wait}
 
 	switch {
-	case f.brief() && !s.lost() && !f.Stopping && f.Now.Sub(f.Note.FirstFailure) >= violationTime:
+	case f.briefViolation() && !s.lost() && !f.Stopping && f.Now.Sub(f.Note.FirstFailure) >= violationTime:
 		return Plan{Action: DeadLetter} // a claim, or a high delivery limit, would prolong the retries
-	case p.Action == Hold && f.Rejected && !f.Stopping:
+	case p.Action == Hold && f.FaultUnclear && !f.Stopping:
 		p.Action = Retry // other messages may well be committed, so it makes room for them
 	case p.Action == Delay:
 		p.Wait = c.deliveryDelay(f)
@@ -157,17 +159,17 @@ func (c Config) plan(f Facts, s situation, wait time.Duration) Plan {
 
 	// The next process would receive the message at once, so a restart loop would use up its
 	// deliveries. While it stays locked, that process takes another.
-	if p.Action == Abandon && f.Stopping && c.endangered(f, s.cause) && f.life() >= longestLock {
+	if p.Action == Abandon && f.Stopping && c.restartsSpentDeliveries(f, s.cause) && f.usableTTL() >= longestLock {
 		p.Action = Leave
 	}
 	return p
 }
 
 // endangered reports whether a message is low on deliveries that its own failures have not spent.
-func (c Config) endangered(f Facts, cause Cause) bool {
-	blameless := cause == CauseUnavailable || cause == CauseStopped || cause == CauseHandlerOutage
-	hurried := f.Now.Sub(f.Note.FirstFailure) < c.delayAfter(f.Deliveries)/2
-	return c.lowOnDeliveries(f.Deliveries) && (blameless || hurried)
+func (c Config) restartsSpentDeliveries(f Facts, cause Cause) bool {
+	notItsFault := cause == CauseUnavailable || cause == CauseStopped || cause == CauseHandlerOutage
+	tooSoon := f.Now.Sub(f.Note.FirstFailure) < c.delayAfter(f.Deliveries)/2
+	return c.lowOnDeliveries(f.Deliveries) && (notItsFault || tooSoon)
 }
 
 // assess returns the situation of a message, and the wait before a retry within this delivery.
@@ -179,10 +181,10 @@ func (c Config) assess(f Facts) (situation, time.Duration) {
 		delayed:       f.Delayed || f.Hung,
 		lockLost:      f.LockLost,
 		stopping:      f.Stopping,
-		triesLeft:     f.Passes < c.Attempts && (!f.Recalled || !f.Crowded),
+		triesLeft:     f.Passes < c.Attempts && (!f.WasDeferred || !f.ManyParked),
 		deliveries:    f.Deliveries,
 		maxDeliveries: c.MaxDeliveries,
-		pinned:        f.Claimed,
+		claimed:       f.Claimed,
 		spreadLeft:    held < max(c.Spread, c.HoldFor),
 	}
 
@@ -197,29 +199,29 @@ func (c Config) assess(f Facts) (situation, time.Duration) {
 		// A longer request gets the rest of this delivery. If the message were abandoned now it
 		// would come straight back and spend all its deliveries.
 		wait = max(min(f.RetryAfter, left-1), 1)
-	case f.Cause == CauseUnavailable && f.Rejected:
+	case f.Cause == CauseUnavailable && f.FaultUnclear:
 		wait = breaker.MaxHint
 	default:
 		wait = max(c.Backoff.Jittered(f.Passes-1, f.Jitter), min(f.RetryAfter, breaker.MaxHint))
 	}
 
 	// A last delivery cannot be deferred, so a crowded worker does not prolong it.
-	if owed := c.owed(f); owed > 0 && s.spreadLeft && !f.Crowded {
-		s.early = true
+	if spreadOwed := c.spreadOwed(f); spreadOwed > 0 && s.spreadLeft && !f.ManyParked {
+		s.lastCameEarly = true
 		if !s.triesLeft || f.Cause == CauseHandlerTimeout {
-			wait = min(max(f.Now.Sub(f.Note.FirstFailure), minDelay), owed) // doubles the time so far
+			wait = min(max(f.Now.Sub(f.Note.FirstFailure), minDelay), spreadOwed) // doubles the time so far
 		}
 	}
 
 	// Nothing is received during a store outage, which may last for hours.
 	storeOutage := f.Cause == CauseUnavailable || f.Cause == CauseMisconfigured
-	s.holdLeft = wait < left || storeOutage && f.life() < MaxHold
+	s.holdLeft = wait < left || storeOutage && f.usableTTL() < MaxHold
 	return s, wait
 }
 
 // owed returns how much longer a message that fails in its last delivery would have been retried,
 // had restarts not spent its deliveries.
-func (c Config) owed(f Facts) time.Duration {
+func (c Config) spreadOwed(f Facts) time.Duration {
 	failing := !f.inOutage() && (f.Cause.MayBeDownstream() || f.Cause == CauseHandlerPanic || f.Cause == CauseUncertain)
 	if !failing || int(f.Deliveries) < c.MaxDeliveries || f.Claimed || f.Hung || f.Note.FirstFailure.IsZero() {
 		return 0
@@ -232,7 +234,7 @@ func (c Config) owed(f Facts) time.Duration {
 
 // deliveryDelay returns the wait between this delivery of a failing message and the next.
 func (c Config) deliveryDelay(f Facts) time.Duration {
-	if f.Recalled && int(f.Deliveries)+1 == c.MaxDeliveries && f.Now.Sub(f.Note.FirstFailure) >= c.Spread*3/4 {
+	if f.WasDeferred && int(f.Deliveries)+1 == c.MaxDeliveries && f.Now.Sub(f.Note.FirstFailure) >= c.Spread*3/4 {
 		return 0 // the last deferral included this wait
 	}
 	return c.delayAfter(f.Deliveries)
@@ -241,12 +243,12 @@ func (c Config) deliveryDelay(f Facts) time.Duration {
 // deferral returns how long to defer a message instead of carrying out p, or 0 not to defer it.
 // Deferring spends a delivery, so it never lasts less than this delivery's share of Spread.
 func (c Config) deferral(f Facts, s situation, p Plan) time.Duration {
-	if !f.Deferrable || !s.spare() || f.Claimed && p.Action == Retry {
+	if !f.Deferrable || !s.twoDeliveriesLeft() || f.Claimed && p.Action == Retry {
 		return 0
 	}
 
 	share := c.delayAfter(f.Deliveries)
-	life := f.life()
+	usableTTL := f.usableTTL()
 
 	wait := p.Wait
 	switch a := p.Action; {
@@ -256,12 +258,12 @@ func (c Config) deferral(f Facts, s situation, p Plan) time.Duration {
 		return 0 // a probe keeps its lock, so that probing spends no deliveries
 	case s.cause == CauseHandlerOutage && f.Note.Dependency != "":
 		// A recovery that did not help this message may well recur, and each would cost a delivery.
-		if a == Retry && f.Recalled && (!f.Crowded || c.lowOnDeliveries(f.Deliveries)) {
+		if a == Retry && f.WasDeferred && (!f.ManyParked || c.lowOnDeliveries(f.Deliveries)) {
 			return 0
 		}
-		wait = life // until a probe succeeds
+		wait = usableTTL // until a probe succeeds
 	case s.cause == CauseHandlerOutage:
-		wait = min(c.HoldLimit(f.Deliveries), life, waitlist.Patience-f.Now.Sub(f.Note.FirstFailure))
+		wait = min(c.HoldLimit(f.Deliveries), usableTTL, waitlist.MaxSuspectedOutage-f.Now.Sub(f.Note.FirstFailure))
 	case a == Abandon:
 		// At shutdown, defer instead of abandoning. Back at the head of the queue, the same message
 		// would lose a delivery with every restart.
@@ -270,7 +272,7 @@ func (c Config) deferral(f Facts, s situation, p Plan) time.Duration {
 		}
 	case s.cause == CauseRetryLater && f.RetryAfter >= share:
 		wait = min(f.RetryAfter, MaxHold)
-	case a == Retry && (!f.Crowded || s.cause == CauseStateMoved && s.triesLeft):
+	case a == Retry && (!f.ManyParked || s.cause == CauseStateMoved && s.triesLeft):
 		return 0 // a short wait under the lock spends no delivery
 	case int(f.Deliveries)+2 == c.MaxDeliveries:
 		// The next delivery cannot be deferred, so take its wait now.
@@ -278,7 +280,7 @@ func (c Config) deferral(f Facts, s situation, p Plan) time.Duration {
 	}
 
 	wait = max(wait, share)
-	if wait > life {
+	if wait > usableTTL {
 		return 0
 	}
 	return wait

@@ -25,8 +25,8 @@ func testConfig() Config {
 }
 
 func TestNext_PlansActionAndWait(t *testing.T) {
-	reported := waitlist.Note{Blame: waitlist.Outage, Dependency: "payments", FirstFailure: now}
-	suspected := waitlist.Note{Blame: waitlist.Outage, FirstFailure: now.Add(-waitlist.Patience + time.Minute)}
+	reported := waitlist.Note{Diagnosis: waitlist.Outage, Dependency: "payments", FirstFailure: now}
+	suspected := waitlist.Note{Diagnosis: waitlist.Outage, FirstFailure: now.Add(-waitlist.MaxSuspectedOutage + time.Minute)}
 	failingFor := func(d time.Duration) waitlist.Note { return waitlist.Note{FirstFailure: now.Add(-d)} }
 
 	for _, tt := range []struct {
@@ -63,14 +63,14 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 		{
 			name: "which that delivery then skips",
 			facts: Facts{
-				Cause: CauseHandlerError, Deliveries: 9, Passes: 4, Deferrable: true, Recalled: true,
+				Cause: CauseHandlerError, Deliveries: 9, Passes: 4, Deferrable: true, WasDeferred: true,
 				Note: waitlist.Note{FirstFailure: now.Add(-time.Hour)},
 			},
 			want: Plan{Delay, 0},
 		},
 		{
 			name:  "a crowded worker defers short waits too",
-			facts: Facts{Cause: CauseHandlerError, Deliveries: 1, Passes: 1, Deferrable: true, Crowded: true},
+			facts: Facts{Cause: CauseHandlerError, Deliveries: 1, Passes: 1, Deferrable: true, ManyParked: true},
 			want:  Plan{Defer, 2 * time.Second},
 		},
 		{
@@ -109,7 +109,7 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 		{
 			name: "a crowded worker does not prolong a last delivery",
 			facts: Facts{
-				Cause: CauseHandlerError, Deliveries: 10, Passes: 4, Crowded: true,
+				Cause: CauseHandlerError, Deliveries: 10, Passes: 4, ManyParked: true,
 				Note: waitlist.Note{FirstFailure: now.Add(-time.Minute)},
 			},
 			want: Plan{DeadLetter, 1},
@@ -149,14 +149,14 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 		},
 		{
 			name:  "a message that a recovery did not help keeps its lock",
-			facts: Facts{Cause: CauseHandlerError, Deliveries: 2, Note: reported, Deferrable: true, Recalled: true},
+			facts: Facts{Cause: CauseHandlerError, Deliveries: 2, Note: reported, Deferrable: true, WasDeferred: true},
 			want:  Plan{Retry, 10 * time.Minute},
 		},
 		{
 			name: "unless the worker is crowded",
 			facts: Facts{
 				Cause: CauseHandlerError, Deliveries: 2, Note: reported,
-				Deferrable: true, Recalled: true, Crowded: true,
+				Deferrable: true, WasDeferred: true, ManyParked: true,
 			},
 			want: Plan{Defer, MaxHold},
 		},
@@ -164,7 +164,7 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 			name: "and the message has deliveries to spare",
 			facts: Facts{
 				Cause: CauseHandlerError, Deliveries: 5, Note: reported,
-				Deferrable: true, Recalled: true, Crowded: true,
+				Deferrable: true, WasDeferred: true, ManyParked: true,
 			},
 			want: Plan{Retry, 10 * time.Minute},
 		},
@@ -185,7 +185,7 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 		},
 		{
 			name:  "a long rejected write is retried rarely",
-			facts: Facts{Cause: CauseUnavailable, Deliveries: 1, Rejected: true},
+			facts: Facts{Cause: CauseUnavailable, Deliveries: 1, FaultUnclear: true},
 			want:  Plan{Retry, 5 * time.Minute},
 		},
 		{
@@ -260,7 +260,7 @@ func TestNext_Invariants(t *testing.T) {
 // brokenRule returns the rule that a plan breaks, or "".
 func brokenRule(c Config, f Facts, p Plan) string {
 	waits := p.Action == Retry || p.Action == Hold || p.Action == Delay
-	outage := f.Cause.MayBeDownstream() && f.Note.Blame == waitlist.Outage
+	outage := f.Cause.MayBeDownstream() && f.Note.Diagnosis == waitlist.Outage
 	returned := p.Action == Abandon || p.Action == Delay || p.Action == Defer ||
 		p.Action == Leave && !f.LockLost && f.Cause != CauseLockLost
 
@@ -285,7 +285,7 @@ func brokenRule(c Config, f Facts, p Plan) string {
 		return "returned too late to be received again"
 	case p.Action != Defer:
 		return ""
-	case !f.Deferrable || !c.Spare(f.Deliveries):
+	case !f.Deferrable || !c.TwoDeliveriesLeft(f.Deliveries):
 		return "deferred although it may not come back"
 	case p.Wait < c.delayAfter(f.Deliveries):
 		return "a deferral spends a delivery on less than its share"
@@ -298,24 +298,24 @@ func randomFacts(random *rand.Rand) Facts {
 	span := func() time.Duration { return time.Second << random.IntN(18) }
 
 	f := Facts{
-		Cause:      Cause(random.IntN(int(CauseHandlerOutage) + 1)),
-		Passes:     1 + random.IntN(6),
-		Runs:       random.IntN(10),
-		Claimed:    oneIn(4),
-		Hung:       oneIn(8),
-		Deliveries: random.Uint32N(12),
-		HeldSince:  now.Add(-span()),
-		Note:       waitlist.Note{Due: now.Add(span()/2 - span()), FirstFailure: now.Add(-span())},
-		Deferrable: oneIn(2),
-		Recalled:   oneIn(4),
-		Delayed:    oneIn(4),
-		Probe:      oneIn(4),
-		Rejected:   oneIn(8),
-		LockLost:   oneIn(10),
-		Stopping:   oneIn(4),
-		Crowded:    oneIn(4),
-		Now:        now,
-		Jitter:     random.Float64(),
+		Cause:        Cause(random.IntN(int(CauseHandlerOutage) + 1)),
+		Passes:       1 + random.IntN(6),
+		Runs:         random.IntN(10),
+		Claimed:      oneIn(4),
+		Hung:         oneIn(8),
+		Deliveries:   random.Uint32N(12),
+		HeldSince:    now.Add(-span()),
+		Note:         waitlist.Note{Due: now.Add(span()/2 - span()), FirstFailure: now.Add(-span())},
+		Deferrable:   oneIn(2),
+		WasDeferred:  oneIn(4),
+		Delayed:      oneIn(4),
+		Probe:        oneIn(4),
+		FaultUnclear: oneIn(8),
+		LockLost:     oneIn(10),
+		Stopping:     oneIn(4),
+		ManyParked:   oneIn(4),
+		Now:          now,
+		Jitter:       random.Float64(),
 	}
 
 	if oneIn(2) {
@@ -325,7 +325,7 @@ func randomFacts(random *rand.Rand) Facts {
 		f.Expires = now.Add(span() - span()/4)
 	}
 	if oneIn(3) {
-		f.Note.Blame = waitlist.Outage
+		f.Note.Diagnosis = waitlist.Outage
 	}
 	if oneIn(3) {
 		f.Note.Dependency = "payments"

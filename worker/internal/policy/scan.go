@@ -7,17 +7,17 @@ const (
 	// Long scans pause longer, up to maxScanPause.
 	ScanPause    = 30 * time.Second
 	maxScanPause = 10 * time.Minute
-	// adoptedRest lengthens the pause for each message of another replica. Every replica scans
+	// pausePerAdopted lengthens the pause for each message of another replica. Every replica scans
 	// them all, so the cost would otherwise grow with the number of replicas.
-	adoptedRest = 300 * time.Millisecond
+	pausePerAdopted = 300 * time.Millisecond
 
 	// A worker that expects none scans after firstCheck, and then at growing intervals: the
 	// replicas that it replaces defer their waiting messages as they stop.
 	firstCheck    = 10 * time.Second
 	checkGrowth   = 4
 	maxCheckPause = time.Hour
-	// checkRest bounds the share of time that such a worker spends scanning.
-	checkRest = 20
+	// pausePerScanTime bounds the share of time that such a worker spends scanning.
+	pausePerScanTime = 20
 )
 
 // Scans is the history of a worker's scans for deferred messages.
@@ -37,12 +37,12 @@ func (s Scans) Pause() time.Duration {
 	case s.Expected && s.Count == 0:
 		return 0
 	case s.Expected:
-		return min(ScanPause+2*s.Took+time.Duration(s.Adopted)*adoptedRest, maxScanPause)
+		return min(ScanPause+2*s.Took+time.Duration(s.Adopted)*pausePerAdopted, maxScanPause)
 	}
 
 	pause := firstCheck
 	for n := 0; n < s.Count && pause < maxCheckPause; n++ {
 		pause *= checkGrowth
 	}
-	return max(min(pause, maxCheckPause), checkRest*s.Took)
+	return max(min(pause, maxCheckPause), pausePerScanTime*s.Took)
 }

@@ -35,11 +35,11 @@ func (r *Receiver) reportIfSlow(f func() error) error {
 // contact peeks at the queue, the cheapest call that attaches the links and proves reachability. If
 // that fails, it renews a nonexistent lock, which a reachable queue rejects as unknown.
 func (r *Receiver) contact(ctx context.Context, l *Link) error {
-	if r.peekFailure.now() || r.intake.lowBandwidth() {
+	if r.peekFailure.suspended() || r.batches.lowBandwidth() {
 		return r.ping(ctx, l)
 	}
 
-	if (r.peekFirst || r.peekFailure.over()) && !l.attached.Load() {
+	if (r.peekFirst || r.peekFailure.suspensionOver()) && !l.attached.Load() {
 		// Once the links are attached, the next peek is quick.
 		if err := r.ping(ctx, l); err != nil {
 			return err
@@ -58,7 +58,7 @@ func (r *Receiver) contact(ctx context.Context, l *Link) error {
 	case brokerfault.None, brokerfault.Panic: // the client can only panic on a message it has received
 		// A single failure was a false alarm, so undo the isolation that it started.
 		if r.peekFailure.count == 1 {
-			r.isolateUntil = r.peekFailure.isolated
+			r.singlyUntil = r.peekFailure.earlierSinglyUntil
 		}
 		r.peekFailure = peekFailure{}
 		return nil
@@ -126,23 +126,23 @@ type peekFailure struct {
 	count int // consecutive failed peeks
 	until time.Time
 	// isolated is the end of an isolation that has another cause, and must outlast this failure.
-	isolated time.Time
+	earlierSinglyUntil time.Time
 }
 
 // now reports whether peeking is suspended, and over whether the suspension has ended.
-func (b peekFailure) now() bool  { return time.Now().Before(b.until) }
-func (b peekFailure) over() bool { return b.count > 0 && !b.now() }
+func (b peekFailure) suspended() bool      { return time.Now().Before(b.until) }
+func (b peekFailure) suspensionOver() bool { return b.count > 0 && !b.suspended() }
 
 // unreadable records that peeking fails on a reachable queue. A message that breaks a peek also
 // breaks a receive: the client loses its connection and the rest of the batch.
 func (r *Receiver) unreadable() {
 	r.peekFailure.count++
 	if r.peekFailure.count == 1 {
-		r.peekFailure.isolated = r.isolateUntil
+		r.peekFailure.earlierSinglyUntil = r.singlyUntil
 	}
 
 	now := time.Now()
-	r.isolateUntil = now.Add(r.isolation())
+	r.singlyUntil = now.Add(r.singlyFor())
 	if r.peekFailure.count == 1 {
 		r.peekFailure.until = now.Add(firstPeekSuspension)
 		return
@@ -171,6 +171,6 @@ func (r *Receiver) linkLost(begun time.Time) bool {
 	}
 
 	now := time.Now()
-	r.isolateUntil = now.Add(r.isolation())
+	r.singlyUntil = now.Add(r.singlyFor())
 	return now.Sub(begun) > flapLifetime
 }

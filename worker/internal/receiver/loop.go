@@ -40,7 +40,7 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 	r.contacted = time.Now()
 
 	for ctx.Err() == nil {
-		if r.overdrawn() {
+		if r.hasExcessCredit() {
 			r.withdrawCredit()
 		}
 
@@ -60,19 +60,19 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 
 		begun, outcome := time.Now(), receiveFailed
 		if err == nil {
-			outcome, err = r.receive(ctx, l, r.isolated(n)) // prepare may have begun an isolation
+			outcome, err = r.receive(ctx, l, r.limitWhileSingly(n)) // prepare may have begun an isolation
 		}
 
 		switch outcome {
 		case receivedSome:
 			failures = 0
 			r.recheck = false
-			r.suspicion = suspicion{}
+			r.silence = silenceState{}
 			r.config.Notify(Notice{Kind: Arrived})
 			continue
 		case timedOut:
 			failures = 0
-			r.silence(ctx, l)
+			r.checkSilence(ctx, l)
 			continue
 		case interrupted:
 			continue
@@ -86,9 +86,9 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 	}
 }
 
-// overdrawn reports whether the broker has credit that was issued to receive ahead, and for which
+// hasExcessCredit reports whether the broker has credit that was issued to receive ahead, and for which
 // there is no room any more.
-func (r *Receiver) overdrawn() bool {
+func (r *Receiver) hasExcessCredit() bool {
 	if r.last == nil {
 		return false
 	}
@@ -100,12 +100,12 @@ func (r *Receiver) overdrawn() bool {
 // room returns how many messages may be requested. If only low bandwidth prevents a request, wait
 // is the delay until the next.
 func (r *Receiver) room() (n int, wait time.Duration) {
-	return r.intake.room(r.isolated(min(r.config.Room(), maxReceive)), r.config.InFlight(), time.Now())
+	return r.batches.room(r.limitWhileSingly(min(r.config.Room(), maxReceive)), r.config.InFlight(), time.Now())
 }
 
 // isolated limits a batch to one message while an undecodable one may be in the queue.
-func (r *Receiver) isolated(n int) int {
-	if time.Now().Before(r.isolateUntil) {
+func (r *Receiver) limitWhileSingly(n int) int {
+	if time.Now().Before(r.singlyUntil) {
 		return min(n, 1)
 	}
 	return n
@@ -113,7 +113,7 @@ func (r *Receiver) isolated(n int) int {
 
 // isolation is how long messages are received singly: until the culprit's lock has expired, with
 // time to reconnect even if locks are short.
-func (r *Receiver) isolation() time.Duration { return max(2*r.config.LockDuration, time.Minute) }
+func (r *Receiver) singlyFor() time.Duration { return max(2*r.config.LockDuration, time.Minute) }
 
 // idle waits for capacity. It returns true after a long wait, because without receive calls the
 // broker's reachability must be checked separately. Outstanding credit would deliver messages to
@@ -150,7 +150,7 @@ func (r *Receiver) idle(ctx context.Context) (overdue bool) {
 // management link, on which the client busy-loops.
 func (r *Receiver) prepare(ctx context.Context, l *Link) error {
 	wasAttached := l.attached.Load()
-	peekDue := r.peekFirst || r.peekFailure.over() || time.Since(l.contacted) >= r.config.Silence
+	peekDue := r.peekFirst || r.peekFailure.suspensionOver() || time.Since(l.contacted) >= r.config.Silence
 	if wasAttached && !peekDue && r.registered {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (r *Receiver) handleFailure(ctx context.Context, l *Link, failures int, err
 	if fault == brokerfault.Panic {
 		// The message that caused the panic is now locked, so the next call gets another one and
 		// needs no long backoff.
-		r.isolate(err)
+		r.receiveSingly(err)
 		failures = min(failures, 1)
 	}
 
@@ -199,9 +199,9 @@ func (r *Receiver) handleFailure(ctx context.Context, l *Link, failures int, err
 // isolate switches to receiving one message at a time, so that a message that panics the client
 // does not cost the rest of its batch a delivery. That message returns each time its lock expires,
 // until the broker dead-letters it.
-func (r *Receiver) isolate(err error) {
-	r.isolateUntil = time.Now().Add(r.isolation())
-	r.peekFailure.isolated = r.isolateUntil // a successful peek must not end this isolation
+func (r *Receiver) receiveSingly(err error) {
+	r.singlyUntil = time.Now().Add(r.singlyFor())
+	r.peekFailure.earlierSinglyUntil = r.singlyUntil // a successful peek must not end this isolation
 	r.config.Notify(Notice{Kind: Panicked, Reason: ReplacedPanic, Detail: brokerfault.Panic.Advice(), Err: err})
 }
 

@@ -10,8 +10,8 @@ import (
 // Receiving ahead makes room for several times the concurrency.
 func TestReceiver_StaysWithinClientLimit(t *testing.T) {
 	r := &Receiver{
-		config: Config{Room: func() int { return 20_000 }, InFlight: func() int { return 0 }},
-		intake: newIntake(time.Minute, 5000),
+		config:  Config{Room: func() int { return 20_000 }, InFlight: func() int { return 0 }},
+		batches: newBatchLimiter(time.Minute, 5000),
 	}
 
 	n, _ := r.room()

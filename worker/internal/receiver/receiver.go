@@ -67,9 +67,9 @@ type Config struct {
 // A Receiver receives from one queue. [Receiver.Run] is called once. All other methods are safe for
 // concurrent use.
 type Receiver struct {
-	config Config
-	intake *intake
-	start  func([]*azservicebus.ReceivedMessage, *Link) // set by Run before it issues any credit
+	config  Config
+	batches *batchLimiter
+	start   func([]*azservicebus.ReceivedMessage, *Link) // set by Run before it issues any credit
 
 	mu      sync.Mutex
 	current *Link // nil once retired; the next call opens another
@@ -77,20 +77,20 @@ type Receiver struct {
 	closing []*Link // retired links that may still be closing
 
 	// Only the Run goroutine uses the remaining fields.
-	last         *Link // the link of the last receive call
-	registered   bool
-	isolateUntil time.Time
-	peekFailure  peekFailure
-	peekFirst    bool      // check for an undecodable message before the next receive call
-	contacted    time.Time // when the queue last responded
-	recheck      bool      // a peek found a message, which may be about to arrive
-	suspicion    suspicion
-	depth        cursor // how far beyond the head the watchdog has looked
+	last        *Link // the link of the last receive call
+	registered  bool
+	singlyUntil time.Time
+	peekFailure peekFailure
+	peekFirst   bool      // check for an undecodable message before the next receive call
+	contacted   time.Time // when the queue last responded
+	recheck     bool      // a peek found a message, which may be about to arrive
+	silence     silenceState
+	depth       cursor // how far beyond the head the watchdog has looked
 }
 
 // New returns a receiver that has not been started.
 func New(c Config) *Receiver {
-	return &Receiver{config: c, intake: newIntake(c.LockDuration, c.Concurrency)}
+	return &Receiver{config: c, batches: newBatchLimiter(c.LockDuration, c.Concurrency)}
 }
 
 // Failed records a failure on the management link of l. Consecutive failures replace l.
@@ -102,7 +102,7 @@ func (r *Receiver) Failed(l *Link, err error) {
 
 // LostEarly records that a message received at the given time lost its lock before the first
 // renewal.
-func (r *Receiver) LostEarly(received time.Time) { r.intake.lost(received, time.Now()) }
+func (r *Receiver) LostEarly(received time.Time) { r.batches.lost(received, time.Now()) }
 
 // replace retires a broken link. The next call opens another on a new connection.
 func (r *Receiver) replace(l *Link, why string, err error) {

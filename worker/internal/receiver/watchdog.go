@@ -35,7 +35,7 @@ type peekResult struct {
 }
 
 // suspicion holds the watchdog's observations since a message last arrived.
-type suspicion struct {
+type silenceState struct {
 	sequence   int64     // the waiting message
 	deliveries uint32    // its delivery count
 	since      time.Time // when it was first seen with that count
@@ -44,7 +44,7 @@ type suspicion struct {
 }
 
 // A finding is the action to take on a silent receiver.
-type finding struct {
+type silenceAction struct {
 	replace     string // the reason to replace the receiver, or ""
 	stalled     bool   // the queue has messages but none arrives
 	unreachable bool   // the broker does not respond
@@ -54,12 +54,12 @@ type finding struct {
 // waiting message may be locked by another replica, so it only triggers a cheap receiver
 // replacement, at growing intervals. A stall is proven when a message waits longer than any replica
 // may hold it. A message whose delivery count rose has reached a receiver.
-func (s suspicion) judge(now time.Time, seen peekResult, stalledAfter time.Duration) (suspicion, finding) {
+func (s silenceState) assess(now time.Time, seen peekResult, stalledAfter time.Duration) (silenceState, silenceAction) {
 	if seen.failed {
-		return s, finding{unreachable: true, replace: ReplacedNoAnswer}
+		return s, silenceAction{unreachable: true, replace: ReplacedNoAnswer}
 	}
 	if seen.waiting == 0 {
-		return suspicion{}, finding{}
+		return silenceState{}, silenceAction{}
 	}
 	if s.sequence != seen.waiting || s.deliveries != seen.deliveries {
 		if s.sequence == 0 {
@@ -70,7 +70,7 @@ func (s suspicion) judge(now time.Time, seen peekResult, stalledAfter time.Durat
 		s.since = now
 	}
 
-	f := finding{stalled: now.Sub(s.since) >= stalledAfter}
+	f := silenceAction{stalled: now.Sub(s.since) >= stalledAfter}
 	if !now.Before(s.next) {
 		f.replace = ReplacedSilent
 		s.next = now.Add(backoff.Policy{Base: time.Minute, Max: 15 * time.Minute}.Bound(s.replaced))
@@ -83,8 +83,8 @@ func (s suspicion) judge(now time.Time, seen peekResult, stalledAfter time.Durat
 // silence peeks at the queue after an empty receive call, to detect a stalled receiver. It runs on
 // the receive goroutine between calls, because a concurrent receive could block the peek. Every
 // client call has an externally enforced timeout, so that goroutine cannot hang.
-func (r *Receiver) silence(ctx context.Context, l *Link) {
-	if r.peekFailure.now() {
+func (r *Receiver) checkSilence(ctx context.Context, l *Link) {
+	if r.peekFailure.suspended() {
 		return
 	}
 
@@ -114,8 +114,8 @@ func (r *Receiver) silence(ctx context.Context, l *Link) {
 	}
 
 	r.recheck = false
-	s, f := r.suspicion.judge(time.Now(), seen, r.stalledAfter(seen))
-	r.suspicion = s
+	s, f := r.silence.assess(time.Now(), seen, r.stalledAfter(seen))
+	r.silence = s
 	switch {
 	case f.unreachable:
 		r.config.Notify(Notice{

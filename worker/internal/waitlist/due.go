@@ -2,9 +2,9 @@ package waitlist
 
 import "math/rand/v2"
 
-// adoptedTurn gives adopted messages every fourth turn. Their replica usually recalls them itself,
+// adoptedEvery gives adopted messages every fourth turn. Their replica usually recalls them itself,
 // but it may have died.
-const adoptedTurn = 4
+const adoptedEvery = 4
 
 // A dueQueue orders the deferred messages that are due. A replica's own go in order. Adopted ones
 // go in random order, because every other replica has them too.
@@ -13,7 +13,7 @@ const adoptedTurn = 4
 type dueQueue struct {
 	own     []*entry
 	adopted []*entry
-	turns   int
+	popped  int
 }
 
 func (q *dueQueue) len() int { return len(q.own) + len(q.adopted) }
@@ -30,7 +30,7 @@ func (q *dueQueue) push(e *entry) {
 func (q *dueQueue) pop() *entry {
 	for q.len() > 0 {
 		from := &q.own
-		if len(q.own) == 0 || len(q.adopted) > 0 && q.turns%adoptedTurn == adoptedTurn-1 {
+		if len(q.own) == 0 || len(q.adopted) > 0 && q.popped%adoptedEvery == adoptedEvery-1 {
 			from = &q.adopted
 			i := rand.N(len(q.adopted))
 			q.adopted[0], q.adopted[i] = q.adopted[i], q.adopted[0]
@@ -40,7 +40,7 @@ func (q *dueQueue) pop() *entry {
 		(*from)[0] = nil
 		*from = (*from)[1:]
 		if e.state == due {
-			q.turns++
+			q.popped++
 			return e
 		}
 	}

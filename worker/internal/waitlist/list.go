@@ -27,9 +27,9 @@ type Config struct {
 	// NextProbe is how long one deferred message probes before a second joins it, in case the first
 	// is poison. It doubles each time.
 	NextProbe time.Duration
-	// Rest returns how long after its last failure a deferred message may spend the given delivery
+	// WaitBeforeProbe returns how long after its last failure a deferred message may spend the given delivery
 	// on a probe. Nil means immediately.
-	Rest func(delivery uint32) time.Duration
+	WaitBeforeProbe func(delivery uint32) time.Duration
 	// Notify reports the start and end of outages, in order and without the list's lock held.
 	Notify func(Change)
 }
@@ -86,26 +86,26 @@ type List struct {
 	config Config
 	ready  chan struct{} // signals Next
 
-	mu         sync.Mutex
-	entries    map[int64]*entry
-	due        dueQueue
-	groups     map[Scope]*group
-	successes  map[Scope]time.Time  // when the latest successful run began
-	suspicions map[string]suspicion // by kind
-	clock      time.Time
-	changes    []Change // not yet reported
-	notifying  bool
+	mu           sync.Mutex
+	entries      map[int64]*entry
+	due          dueQueue
+	groups       map[Scope]*group
+	successes    map[Scope]time.Time    // when the latest successful run began
+	failingKinds map[string]failingKind // by kind
+	clock        time.Time
+	changes      []Change // not yet reported
+	notifying    bool
 }
 
 // New returns an empty list.
 func New(c Config) *List {
 	return &List{
-		config:     c,
-		ready:      make(chan struct{}, 1),
-		entries:    map[int64]*entry{},
-		groups:     map[Scope]*group{},
-		successes:  map[Scope]time.Time{},
-		suspicions: map[string]suspicion{},
+		config:       c,
+		ready:        make(chan struct{}, 1),
+		entries:      map[int64]*entry{},
+		groups:       map[Scope]*group{},
+		successes:    map[Scope]time.Time{},
+		failingKinds: map[string]failingKind{},
 	}
 }
 
@@ -241,9 +241,9 @@ func (l *List) Adopt(m Message, grace time.Duration) {
 	l.adoptLocked(m, grace)
 }
 
-// Cede returns a message from [List.Next] that another replica has deferred again, like
+// AdoptAgain returns a message from [List.Next] that another replica has deferred again, like
 // [List.Adopt].
-func (l *List) Cede(m Message, grace time.Duration) {
+func (l *List) AdoptAgain(m Message, grace time.Duration) {
 	l.mu.Lock()
 	defer l.unlock()
 

@@ -23,24 +23,24 @@ func withList(t *testing.T, f func(*testing.T, *List)) {
 	})
 }
 
-func failure(l *List, sequence int64, blame Blame) Note {
+func failure(l *List, sequence int64, diagnosis Diagnosis) Note {
 	now := l.Now()
-	return Note{Sequence: sequence, Due: now.Add(time.Hour), FirstFailure: now, LastFailure: now, Blame: blame}
+	return Note{Sequence: sequence, Due: now.Add(time.Hour), FirstFailure: now, LastFailure: now, Diagnosis: diagnosis}
 }
 
 func TestList_OnlyLaterRunEndsOutage(t *testing.T) {
 	withList(t, func(t *testing.T, l *List) {
 		earlier := l.Now()
 		l.Failed(failure(l, 1, Undecided))
-		require.False(t, l.Failing("", Note{}))
+		require.False(t, l.LikelyToFail("", Note{}))
 
 		l.Failed(failure(l, 2, Undecided))
 		l.Succeeded(Scope{}, earlier)
 		l.Succeeded(Scope{Route: "other"}, l.Now())
-		require.True(t, l.Failing("", Note{}))
+		require.True(t, l.LikelyToFail("", Note{}))
 
 		l.Succeeded(Scope{}, l.Now())
-		require.False(t, l.Failing("", Note{}))
+		require.False(t, l.LikelyToFail("", Note{}))
 	})
 }
 

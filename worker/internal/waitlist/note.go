@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// A Blame attributes a handler's error to the message or to an outage.
-type Blame string
+// A Diagnosis attributes a handler's error to the message or to an outage.
+type Diagnosis string
 
-// The zero Blame is for failures that are no evidence of an outage, such as a panic.
+// The zero Diagnosis is for failures that are no evidence of an outage, such as a panic.
 const (
 	// Undecided means that nothing has committed on the route since the message first failed.
-	Undecided Blame = "undecided"
+	Undecided Diagnosis = "undecided"
 	// Outage means that a dependency is down, or that many messages of the route are undecided.
-	Outage Blame = "outage"
+	Outage Diagnosis = "outage"
 	// Poison means that the route has worked since, or that the outage has lasted too long.
-	Poison Blame = "message"
+	Poison Diagnosis = "message"
 )
 
 // A Note is the retry state of a message. It travels in an application property, so it survives
@@ -30,7 +30,7 @@ type Note struct {
 	Detail       string    `json:"detail,omitempty"`
 	Route        string    `json:"route,omitempty"`
 	Dependency   string    `json:"dependency,omitempty"`
-	Blame        Blame     `json:"blame,omitempty"`
+	Diagnosis    Diagnosis `json:"blame,omitempty"`
 	// Delivery is the delivery count with which the message was abandoned or deferred.
 	Delivery uint32 `json:"delivery,omitempty"`
 }
@@ -58,9 +58,9 @@ func (n Note) Encode() string {
 	return string(text)
 }
 
-// OutOfPatience reports whether the message has failed for longer than a suspected outage excuses.
-func (n Note) OutOfPatience() bool {
-	return !n.FirstFailure.IsZero() && time.Since(n.FirstFailure) >= Patience
+// FailedTooLong reports whether the message has failed for longer than a suspected outage excuses.
+func (n Note) FailedTooLong() bool {
+	return !n.FirstFailure.IsZero() && time.Since(n.FirstFailure) >= MaxSuspectedOutage
 }
 
 // A Scope is the extent of an outage: a dependency if the handler named one, otherwise a route.

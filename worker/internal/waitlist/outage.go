@@ -3,9 +3,9 @@ package waitlist
 import "time"
 
 const (
-	// Patience is how long a suspected outage keeps a message from counting as poison. An outage
+	// MaxSuspectedOutage is how long a suspected outage keeps a message from counting as poison. An outage
 	// that the handler reported has no such limit.
-	Patience = 24 * time.Hour
+	MaxSuspectedOutage = 24 * time.Hour
 	// costlyProbeWait is the wait between probes when each failure leaves a claim to an operator.
 	costlyProbeWait = 5 * time.Minute
 	// quiet is how long a scope must go without a success before its outage is reported. Among many
@@ -32,10 +32,10 @@ type group struct {
 	// doubts counts failures that were dead-lettered with a claim in doubt.
 	doubts int
 
-	timer      *time.Timer // starts the next probe; nil unless there is an outage
-	since      time.Time
-	probes     int
-	nextRecall time.Time // when another deferred message may become a probe
+	timer             *time.Timer // starts the next probe; nil unless there is an outage
+	since             time.Time
+	probes            int
+	nextDeferredProbe time.Time // when another deferred message may become a probe
 
 	detail   string    // the error text of the failure that started the outage
 	reportAt time.Time // the earliest time to report the outage
@@ -53,7 +53,7 @@ func (g *group) stop() {
 
 // Failed records a failed run and returns the updated blame. A probe should keep its lock, so that
 // probing spends no deliveries.
-func (l *List) Failed(n Note) (blame Blame, probe bool) {
+func (l *List) Failed(n Note) (diagnosis Diagnosis, probe bool) {
 	l.mu.Lock()
 	defer l.unlock()
 
@@ -64,9 +64,9 @@ func (l *List) Failed(n Note) (blame Blame, probe bool) {
 	}
 	l.reviewLocked(e)
 	if e.group.down() {
-		e.Blame = Outage
+		e.Diagnosis = Outage
 	}
-	return e.Blame, e.probe
+	return e.Diagnosis, e.probe
 }
 
 // reviewLocked puts e, which may be nil, in the group that its note calls for. It wakes e if its
@@ -74,15 +74,15 @@ func (l *List) Failed(n Note) (blame Blame, probe bool) {
 func (l *List) reviewLocked(e *entry) {
 	switch {
 	case e == nil:
-	case e.Blame != Undecided && e.Blame != Outage:
+	case e.Diagnosis != Undecided && e.Diagnosis != Outage:
 		l.leaveLocked(e)
 	case l.clearedLocked(e):
 		l.leaveLocked(e)
-		if e.Blame == Outage {
+		if e.Diagnosis == Outage {
 			l.wakeLocked(e)
 		}
 		if e.Dependency == "" {
-			e.Blame = Poison
+			e.Diagnosis = Poison
 		}
 	default:
 		l.joinLocked(e)
@@ -95,7 +95,7 @@ func (l *List) clearedLocked(e *entry) bool {
 	if e.Dependency != "" {
 		return success.After(e.LastFailure)
 	}
-	return success.After(e.FirstFailure) || e.OutOfPatience()
+	return success.After(e.FirstFailure) || e.FailedTooLong()
 }
 
 func (l *List) groupLocked(s Scope) *group {
@@ -115,7 +115,7 @@ func (l *List) joinLocked(e *entry) {
 		g.members[e] = struct{}{}
 	}
 
-	if e.Blame == Outage || len(g.members)+g.doubts >= l.config.Threshold {
+	if e.Diagnosis == Outage || len(g.members)+g.doubts >= l.config.Threshold {
 		l.startLocked(g, e.Detail)
 	}
 }
@@ -225,7 +225,7 @@ func (l *List) Paused(route string, sequence int64) bool {
 	}
 
 	e := l.entries[sequence]
-	return e == nil || !e.probe && e.Blame != Poison
+	return e == nil || !e.probe && e.Diagnosis != Poison
 }
 
 func (l *List) probeWait(g *group) time.Duration {
@@ -250,9 +250,9 @@ func (l *List) probe(g *group) {
 	}
 
 	l.reportLocked(g)
-	if e := g.nextProbe(l.config.Rest); e != nil {
+	if e := g.nextProbe(l.config.WaitBeforeProbe); e != nil {
 		if e.state == deferred {
-			g.nextRecall = time.Now().Add(max(l.config.NextProbe, time.Since(g.since)))
+			g.nextDeferredProbe = time.Now().Add(max(l.config.NextProbe, time.Since(g.since)))
 		}
 		e.probe = true
 		l.wakeLocked(e)
@@ -281,23 +281,23 @@ func (e *entry) endProbe() {
 
 // nextProbe returns the message that probes next, or nil while one is running. Locked messages take
 // turns. Receiving a deferred one spends a delivery, so it picks the one with the most left.
-func (g *group) nextProbe(rest func(uint32) time.Duration) *entry {
+func (g *group) nextProbe(waitBeforeProbe func(uint32) time.Duration) *entry {
 	var oldest, freshest *entry
 	for e := range g.members {
 		switch {
 		case e.probe && (e.state == running || e.state == due):
 			return nil
-		case e.Blame != Outage:
+		case e.Diagnosis != Outage:
 		case e.state == locked && (oldest == nil || e.LastFailure.Before(oldest.LastFailure)):
 			oldest = e
 		case e.state != deferred:
-		case rest != nil && rest(e.Deliveries) > max(time.Since(e.LastFailure), 0):
+		case waitBeforeProbe != nil && waitBeforeProbe(e.Deliveries) > max(time.Since(e.LastFailure), 0):
 		case freshest == nil || e.Deliveries+e.misses < freshest.Deliveries+freshest.misses:
 			freshest = e
 		}
 	}
 
-	if freshest != nil && (oldest == nil || time.Now().After(g.nextRecall)) {
+	if freshest != nil && (oldest == nil || time.Now().After(g.nextDeferredProbe)) {
 		return freshest
 	}
 	return oldest

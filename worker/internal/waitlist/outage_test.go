@@ -27,9 +27,9 @@ func TestList_ReportsOnlyOutagesThatNothingRefutes(t *testing.T) {
 				l.config.Notify = func(c Change) { changes <- c }
 				l.mu.Unlock()
 
-				blame := Undecided
+				diagnosis := Undecided
 				if tt.scope.Dependency != "" {
-					blame = Outage
+					diagnosis = Outage
 				}
 
 				got, state := "", "-"
@@ -37,7 +37,7 @@ func TestList_ReportsOnlyOutagesThatNothingRefutes(t *testing.T) {
 					switch step {
 					case 'f':
 						for n := range 2 {
-							note := failure(l, int64(2*i+n+1), blame)
+							note := failure(l, int64(2*i+n+1), diagnosis)
 							note.Dependency = tt.scope.Dependency
 							l.Failed(note)
 						}

@@ -15,30 +15,30 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/waitlist"
 )
 
-// recallLoop receives deferred messages as they fall due, while the store is available.
-func (f *deferrals) recallLoop(ctx, work context.Context) {
+// receiveLoop receives deferred messages as they fall due, while the store is available.
+func (f *deferrals) receiveLoop(ctx, work context.Context) {
 	c := f.c
 	select {
 	case <-c.registered:
 	case <-ctx.Done():
 	}
 
-	var recalls sync.WaitGroup
-	defer recalls.Wait()
+	var receiving sync.WaitGroup
+	defer receiving.Wait()
 
 	var last time.Time
 	for ctx.Err() == nil {
 		changed := c.flow.Changed()
-		if c.flow.MayRecall(f.credits) {
+		if c.flow.MayReceiveDeferred(f.credits) {
 			if m, ok := c.waiting.Next(); ok {
-				if time.Since(last) > policy.RecallIdle {
+				if time.Since(last) > policy.StreakTimeout {
 					f.streak.Store(0)
 				}
 				last = time.Now()
 
 				f.credits.Take()
-				recalls.Go(func() { f.recall(work, m) })
-				backoff.Sleep(ctx, policy.RecallPause(f.streak.Load()))
+				receiving.Go(func() { f.receiveDue(work, m) })
+				backoff.Sleep(ctx, policy.DeferredReceivePause(f.streak.Load()))
 				continue
 			}
 		}
@@ -54,12 +54,12 @@ func (f *deferrals) recallLoop(ctx, work context.Context) {
 }
 
 // recall receives and starts one deferred message: m, or the next in the queue if m is gone.
-func (f *deferrals) recall(work context.Context, m waitlist.Message) {
+func (f *deferrals) receiveDue(work context.Context, m waitlist.Message) {
 	defer f.credits.Free()
 
 	var received *azservicebus.ReceivedMessage
 	if due, ok := f.confirm(work, m); ok {
-		received = f.receive(work, due)
+		received = f.lock(work, due)
 	}
 
 	// Anything else is the work of another replica, or a failure such as throttling.
@@ -71,13 +71,13 @@ func (f *deferrals) recall(work context.Context, m waitlist.Message) {
 	}
 
 	if received != nil {
-		f.c.start(work, []*azservicebus.ReceivedMessage{received}, nil, f.admit)
+		f.c.receive(work, []*azservicebus.ReceivedMessage{received}, nil, f.track)
 	}
 }
 
-func (f *deferrals) admit(sequence int64, size int) *flow.Ticket {
+func (f *deferrals) track(sequence int64, size int) *flow.Resources {
 	f.credits.Take()
-	return f.c.flow.Admit(sequence, size, f.credits.Free)
+	return f.c.flow.Track(sequence, size, f.credits.Free)
 }
 
 // confirm peeks m, because receiving spends a delivery, and returns the message to receive.
@@ -117,7 +117,7 @@ func (f *deferrals) confirm(ctx context.Context, m waitlist.Message) (waitlist.M
 		waiting.Forget(m.Sequence)
 		return m, false
 	case note.Due.After(time.Now()) && (!m.Early || note.LastFailure.After(m.LastFailure)):
-		waiting.Cede(waiterOf(page[0], note), headStart()) // another replica has retried it
+		waiting.AdoptAgain(waiterOf(page[0], note), headStart()) // another replica has retried it
 		return m, false
 	}
 	return m, true
@@ -125,7 +125,7 @@ func (f *deferrals) confirm(ctx context.Context, m waitlist.Message) (waitlist.M
 
 // receive locks a deferred message, or postpones it and returns nil. It takes one per call, because
 // the broker fails a whole call if any of its messages is unavailable.
-func (f *deferrals) receive(ctx context.Context, m waitlist.Message) *azservicebus.ReceivedMessage {
+func (f *deferrals) lock(ctx context.Context, m waitlist.Message) *azservicebus.ReceivedMessage {
 	received, _ := f.fetch(ctx, func(ctx context.Context, c receiver.Client) ([]*azservicebus.ReceivedMessage, error) {
 		deferring, ok := c.(Deferrer)
 		if !ok {

@@ -23,34 +23,34 @@ func testConfig(concurrency int) Config {
 	}
 }
 
-func receive(t *testing.T, f *Controller, sequence int64, size int) *Ticket {
+func receive(t *testing.T, f *Controller, sequence int64, size int) *Resources {
 	require.True(t, f.Reserve(t.Context()))
-	return f.Admit(sequence, size, f.Credits().Free)
+	return f.Track(sequence, size, f.Credits().Free)
 }
 
-func TestTicket_ParkingMakesRoomUntilFull(t *testing.T) {
+func TestResources_ParkingMakesRoomUntilFull(t *testing.T) {
 	f := New(testConfig(1))
-	ticket := receive(t, f, 1, 10)
+	resources := receive(t, f, 1, 10)
 	require.Zero(t, f.Room())
 
-	ticket.Park()
+	resources.Park()
 	require.Equal(t, 1, f.Room())
 
-	ticket.Resize(maxParkedBytes)
-	require.True(t, f.Crowded())
+	resources.SetBodySize(maxParkedBytes)
+	require.True(t, f.ManyParked())
 	require.Zero(t, f.Room())
 
-	ticket.Close()
+	resources.Close()
 	require.Equal(t, 1, f.Room())
 }
 
-func TestTicket_SlowSettlementsStopReceiving(t *testing.T) {
+func TestResources_SlowSettlementsStopReceiving(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := New(testConfig(1))
 		first := receive(t, f, 1, 0)
-		first.Settle()
+		first.BeginSettlement()
 
-		go receive(t, f, 2, 0).Settle()
+		go receive(t, f, 2, 0).BeginSettlement()
 		synctest.Wait()
 		require.Zero(t, f.Room())
 
@@ -60,18 +60,18 @@ func TestTicket_SlowSettlementsStopReceiving(t *testing.T) {
 	})
 }
 
-func TestTicket_HungCallKeepsSlotAndCredit(t *testing.T) {
+func TestResources_HungCallKeepsSlotAndCredit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var allHung atomic.Bool
 		c := testConfig(1)
 		c.Hung = allHung.Store
 		f := New(c)
 
-		ticket, returned := receive(t, f, 1, 0), make(chan struct{})
-		require.True(t, ticket.Run(t.Context(), nil, Fresh))
-		ticket.Surrender(returned)
-		ticket.Settle()
-		ticket.Close()
+		resources, returned := receive(t, f, 1, 0), make(chan struct{})
+		require.True(t, resources.AcquireSlot(t.Context(), nil, Fresh))
+		resources.LeaveSlotToHungCall(returned)
+		resources.BeginSettlement()
+		resources.Close()
 		require.True(t, allHung.Load())
 		require.Zero(t, f.Room())
 
@@ -91,14 +91,14 @@ func TestController_PacesRunsEvenly(t *testing.T) {
 		time.Sleep(time.Minute) // idle time earns no burst
 		began := time.Now()
 		for range 5 {
-			require.True(t, f.Pace(t.Context(), nil))
+			require.True(t, f.AwaitRateLimit(t.Context(), nil))
 		}
 		require.Equal(t, time.Second, time.Since(began))
 	})
 }
 
 // However deliveries wait and end, no more run than there are slots, and nothing stays taken.
-func TestTicket_ReturnsEverything(t *testing.T) {
+func TestResources_ReturnsEverything(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const concurrency = 4
 		f := New(testConfig(concurrency))
@@ -107,25 +107,25 @@ func TestTicket_ReturnsEverything(t *testing.T) {
 		var deliveries sync.WaitGroup
 		for sequence := range int64(500) {
 			random := rand.New(rand.NewPCG(uint64(sequence), 0))
-			ticket := receive(t, f, sequence, random.IntN(1000))
+			resources := receive(t, f, sequence, random.IntN(1000))
 
 			deliveries.Go(func() {
-				defer ticket.Close()
-				defer ticket.Settle()
+				defer resources.Close()
+				defer resources.BeginSettlement()
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(1+random.IntN(100))*time.Second)
 				defer cancel()
 
-				for random.IntN(4) > 0 && ticket.Run(ctx, nil, Priority(random.IntN(3))) {
+				for random.IntN(4) > 0 && resources.AcquireSlot(ctx, nil, Priority(random.IntN(3))) {
 					if running.Add(1) > concurrency {
 						t.Error("more deliveries run than there are slots")
 					}
 					time.Sleep(time.Second)
 					running.Add(-1)
-					ticket.Pause()
+					resources.ReleaseSlot()
 
 					if random.IntN(2) == 0 {
-						ticket.Park()
-						ticket.Resize(random.IntN(1000))
+						resources.Park()
+						resources.SetBodySize(random.IntN(1000))
 					}
 				}
 			})

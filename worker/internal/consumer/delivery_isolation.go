@@ -10,8 +10,8 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/policy"
 )
 
-// lineUpFor is how long a message waits for the others that were locked together with it.
-const lineUpFor = time.Second
+// gatherTime is how long a message waits for the others that were locked together with it.
+const gatherTime = time.Second
 
 // A lineup separates a message that kills the process from the messages that were in flight with
 // it. Their locks expire together, so they would all return, and die together, until Service Bus
@@ -20,14 +20,14 @@ const lineUpFor = time.Second
 // Messages that are about to run out of deliveries in this way run one at a time, and their order
 // is reversed with each delivery. Each is thus settled before the culprit begins, in this delivery
 // or the next. It is safe for concurrent use.
-type lineup struct {
+type crashIsolation struct {
 	mu sync.Mutex
 	// places holds the rank of each message under a channel that is closed when it leaves.
 	places map[chan struct{}]int64
 }
 
 // join adds a message. The lowest rank goes first.
-func (l *lineup) join(rank int64) (place chan struct{}) {
+func (l *crashIsolation) join(rank int64) (place chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -36,7 +36,7 @@ func (l *lineup) join(rank int64) (place chan struct{}) {
 	return place
 }
 
-func (l *lineup) leave(place chan struct{}) {
+func (l *crashIsolation) leave(place chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -45,7 +45,7 @@ func (l *lineup) leave(place chan struct{}) {
 }
 
 // before returns the channel of the message directly before a rank, or nil if there is none.
-func (l *lineup) before(rank int64) (left chan struct{}) {
+func (l *crashIsolation) before(rank int64) (left chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -57,9 +57,9 @@ func (l *lineup) before(rank int64) (left chan struct{}) {
 	return left
 }
 
-// lineUp waits for the message's place in the lineup, if it needs one. The wait also ends at
+// awaitCrashIsolation waits for the message's place in the lineup, if it needs one. The wait also ends at
 // shutdown, because returning the message unprocessed would cost another delivery.
-func (d *delivery) lineUp(ctx context.Context) {
+func (d *delivery) awaitCrashIsolation(ctx context.Context) {
 	c, deliveries := d.c, d.message.DeliveryCount
 	if !c.config.Policy.MayHaveCrashed(deliveries, d.note.Delivery) {
 		return
@@ -69,17 +69,17 @@ func (d *delivery) lineUp(ctx context.Context) {
 	if deliveries%2 == 0 {
 		rank = -rank
 	}
-	d.place = c.lineup.join(rank)
+	d.isolationPlace = c.crashIsolation.join(rank)
 
 	// A worker that still doubts its store receives few messages, and parking would let in more.
 	if state, _ := c.breaker.Watch(); state == breaker.Closed {
-		d.ticket.Park()
+		d.resources.Park()
 	}
-	if !backoff.SleepUnless(ctx, c.stop, lineUpFor) {
+	if !backoff.SleepUnless(ctx, c.stop, gatherTime) {
 		return
 	}
 
-	for left := c.lineup.before(rank); left != nil; left = c.lineup.before(rank) {
+	for left := c.crashIsolation.before(rank); left != nil; left = c.crashIsolation.before(rank) {
 		select {
 		case <-left:
 		case <-c.stop:
@@ -90,20 +90,20 @@ func (d *delivery) lineUp(ctx context.Context) {
 	}
 }
 
-// yieldLineup leaves the lineup before a wait, unless the message still has to run and waits for
+// leaveIsolationBeforeWait leaves the lineup before a wait, unless the message still has to run and waits for
 // what the others would wait for too. They would then all run together.
-func (d *delivery) yieldLineup() {
+func (d *delivery) leaveIsolationBeforeWait() {
 	s := d.job.Status()
-	shared := s.Cause == policy.CauseInProgress || s.Cause == policy.CauseUnavailable && !d.rejected
+	shared := s.Cause == policy.CauseInProgress || s.Cause == policy.CauseUnavailable && !d.faultUnclear
 	if s.Runs > 0 || !shared {
-		d.leaveLineup()
+		d.leaveIsolation()
 	}
 }
 
-// leaveLineup lets the next message run, if this one has a place.
-func (d *delivery) leaveLineup() {
-	if d.place != nil {
-		d.c.lineup.leave(d.place)
-		d.place = nil
+// leaveIsolation lets the next message run, if this one has a place.
+func (d *delivery) leaveIsolation() {
+	if d.isolationPlace != nil {
+		d.c.crashIsolation.leave(d.isolationPlace)
+		d.isolationPlace = nil
 	}
 }

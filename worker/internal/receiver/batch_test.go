@@ -7,14 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestIntake_AdaptsBatchSize(t *testing.T) {
+func TestBatchLimiter_AdaptsBatchSize(t *testing.T) {
 	const kb, mb = 1000, 1_000_000
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 	// received returns a batch of one message that arrived with the given lock time left.
 	received := func(size int, after, left time.Duration, inTransit int) batch {
 		return batch{
-			arrival:   arrival{at: begin.Add(after), count: 1, size: size},
+			transfer:  transfer{at: begin.Add(after), count: 1, size: size},
 			left:      left,
 			requested: begin,
 			inTransit: inTransit,
@@ -68,7 +68,7 @@ func TestIntake_AdaptsBatchSize(t *testing.T) {
 			lock:  60 * time.Second,
 			slots: 1000,
 			batches: []batch{{
-				arrival:   arrival{at: begin.Add(5 * time.Second), count: 100, size: mb},
+				transfer:  transfer{at: begin.Add(5 * time.Second), count: 100, size: mb},
 				left:      55 * time.Second,
 				requested: begin,
 				inTransit: 900,
@@ -192,7 +192,7 @@ func TestIntake_AdaptsBatchSize(t *testing.T) {
 
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			i := newIntake(tt.lock, tt.slots)
+			i := newBatchLimiter(tt.lock, tt.slots)
 			var withdraw bool
 			var warning string
 			for _, b := range tt.batches {
@@ -208,11 +208,11 @@ func TestIntake_AdaptsBatchSize(t *testing.T) {
 	}
 }
 
-func TestIntake_SerialisesOnSaturatedConnection(t *testing.T) {
+func TestBatchLimiter_SerialisesOnSaturatedConnection(t *testing.T) {
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	i := newIntake(8*time.Second, 4)
+	i := newBatchLimiter(8*time.Second, 4)
 	at := begin.Add(3 * time.Second)
-	old := batch{arrival: arrival{at: at, count: 1, size: 1_000_000}, left: 5 * time.Second, requested: begin}
+	old := batch{transfer: transfer{at: at, count: 1, size: 1_000_000}, left: 5 * time.Second, requested: begin}
 	i.arrived(old)
 
 	room, wait := i.room(4, 1, at.Add(time.Second))
@@ -232,9 +232,9 @@ func TestIntake_SerialisesOnSaturatedConnection(t *testing.T) {
 	require.Equal(t, 1, room, "a slow batch does not show that one message saturates the connection")
 }
 
-func TestIntake_LostLockHalvesLimitOncePerBatch(t *testing.T) {
+func TestBatchLimiter_LostLockHalvesLimitOncePerBatch(t *testing.T) {
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	i := newIntake(5*time.Second, 16)
+	i := newBatchLimiter(5*time.Second, 16)
 	for range 3 {
 		i.lost(begin, begin.Add(time.Second))
 	}

@@ -20,21 +20,21 @@ const (
 	slowMemory = time.Minute
 	// relearnLock is how long a lock that was seen to be shorter than configured is remembered.
 	relearnLock = 10 * time.Minute
-	// maxArrivals limits the history used to estimate bandwidth.
-	maxArrivals = 64
+	// maxTransfers limits the history used to estimate bandwidth.
+	maxTransfers = 64
 )
 
 // An intake limits the batch size, so messages arrive with time left on their locks. The broker
 // locks a whole batch up front but transfers it serially: the last of n locks is n*size/bandwidth
 // old on arrival. An aged lock immediately lowers the limit to fit; a batch of fresh locks doubles
 // it until it is lifted. It does no I/O and is safe for concurrent use.
-type intake struct {
+type batchLimiter struct {
 	lock     time.Duration
 	maxBatch int // the number of slots
 
-	mu       sync.Mutex
-	limit    int // 0 means unlimited
-	arrivals []arrival
+	mu        sync.Mutex
+	limit     int // 0 means unlimited
+	transfers []transfer
 	// fullLock is the longest that a lock can have left when its message is sent. It is less than
 	// configured if the queue has a shorter lock duration or the local clock is ahead.
 	fullLock time.Duration
@@ -52,26 +52,26 @@ type intake struct {
 }
 
 // An arrival describes the result of one receive call.
-type arrival struct {
+type transfer struct {
 	at          time.Time
 	count, size int // number of messages, and their total size in bytes
 }
 
 // A batch describes the messages received and those still in transit.
 type batch struct {
-	arrival
+	transfer
 	left      time.Duration // time until the earliest lock expiry that the broker stated
 	requested time.Time     // when the oldest outstanding credit was issued
 	inTransit int           // messages requested but not yet received
 }
 
-func newIntake(lock time.Duration, maxBatch int) *intake {
-	return &intake{lock: lock, maxBatch: maxBatch, fullLock: lock}
+func newBatchLimiter(lock time.Duration, maxBatch int) *batchLimiter {
+	return &batchLimiter{lock: lock, maxBatch: maxBatch, fullLock: lock}
 }
 
 // arrived records a batch. withdraw is true if messages in transit would arrive with expired or
 // nearly expired locks. warning is set once per incident.
-func (i *intake) arrived(b batch) (withdraw bool, warning string) {
+func (i *batchLimiter) arrived(b batch) (withdraw bool, warning string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 
@@ -87,9 +87,9 @@ func (i *intake) arrived(b batch) (withdraw bool, warning string) {
 	}
 
 	i.last = b.at
-	i.arrivals = append(i.arrivals, b.arrival)
-	if len(i.arrivals) > maxArrivals {
-		i.arrivals = i.arrivals[1:]
+	i.transfers = append(i.transfers, b.transfer)
+	if len(i.transfers) > maxTransfers {
+		i.transfers = i.transfers[1:]
 	}
 
 	age := max(i.fullLock-b.left, 0)
@@ -113,17 +113,17 @@ func (i *intake) arrived(b batch) (withdraw bool, warning string) {
 }
 
 // rateLocked returns the mean message size and the bytes per second over the last age.
-func (i *intake) rateLocked(now time.Time, age time.Duration) (size int, rate float64) {
+func (i *batchLimiter) rateLocked(now time.Time, age time.Duration) (size int, rate float64) {
 	count, total, since := 0, 0, now.Add(-age)
-	for n := len(i.arrivals) - 1; n >= 0 && (i.arrivals[n].at.After(since) || count == 0); n-- {
-		count += i.arrivals[n].count
-		total += i.arrivals[n].size
+	for n := len(i.transfers) - 1; n >= 0 && (i.transfers[n].at.After(since) || count == 0); n-- {
+		count += i.transfers[n].count
+		total += i.transfers[n].size
 	}
 	return total / max(count, 1), float64(total) / max(age, time.Millisecond).Seconds()
 }
 
 // lowerLocked lowers the limit to the number of messages that can arrive in time.
-func (i *intake) lowerLocked(b batch, age time.Duration, size int, rate float64) (withdraw bool, warning string) {
+func (i *batchLimiter) lowerLocked(b batch, age time.Duration, size int, rate float64) (withdraw bool, warning string) {
 	fits := int(rate * min(i.fullLock/8, maxTransit/2).Seconds() / float64(max(size, 1)))
 	current := i.limit
 	if current == 0 {
@@ -152,7 +152,7 @@ func (i *intake) lowerLocked(b batch, age time.Duration, size int, rate float64)
 }
 
 // raiseLocked doubles the limit, and lifts it once it reaches the number of slots.
-func (i *intake) raiseLocked() {
+func (i *batchLimiter) raiseLocked() {
 	i.inTime = 0
 	i.limit *= 2
 	if i.limit >= i.maxBatch {
@@ -163,7 +163,7 @@ func (i *intake) raiseLocked() {
 
 // lost records a lock lost before its first renewal: it had expired on arrival, and the local clock
 // is slow. It halves the limit once per batch, identified by the receive time.
-func (i *intake) lost(received, now time.Time) {
+func (i *batchLimiter) lost(received, now time.Time) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 
@@ -183,7 +183,7 @@ func (i *intake) lost(received, now time.Time) {
 // room returns how many of n messages may be requested, or how long to wait. While one message
 // saturates the connection, the next is requested only after it is settled or half its lock has
 // passed, because its renewals would queue behind the next transfer.
-func (i *intake) room(n, inFlight int, now time.Time) (maxBatch int, wait time.Duration) {
+func (i *batchLimiter) room(n, inFlight int, now time.Time) (maxBatch int, wait time.Duration) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 
@@ -198,7 +198,7 @@ func (i *intake) room(n, inFlight int, now time.Time) (maxBatch int, wait time.D
 
 // lowBandwidth reports whether bandwidth is known to be low, so large optional requests should be
 // skipped.
-func (i *intake) lowBandwidth() bool {
+func (i *batchLimiter) lowBandwidth() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.limit > 0
@@ -214,7 +214,7 @@ func (r *Receiver) measureBatch(messages []*azservicebus.ReceivedMessage, l *Lin
 
 	now := time.Now()
 	b := batch{
-		arrival:   arrival{at: now, count: len(messages)},
+		transfer:  transfer{at: now, count: len(messages)},
 		left:      r.config.LockDuration,
 		requested: l.requested,
 		inTransit: l.outstanding(),
@@ -226,7 +226,7 @@ func (r *Receiver) measureBatch(messages []*azservicebus.ReceivedMessage, l *Lin
 		}
 	}
 
-	withdraw, warning := r.intake.arrived(b)
+	withdraw, warning := r.batches.arrived(b)
 	if warning != "" {
 		r.config.Notify(Notice{Kind: LowBandwidth, Detail: warning})
 	}

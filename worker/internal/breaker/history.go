@@ -9,8 +9,8 @@ const (
 	ownFailures = 10
 	// ownFailureTime is the minimum time that those failures must span.
 	ownFailureTime = 20 * time.Minute
-	// rejectionTime is how long the rejected writes of a few messages count as an outage.
-	rejectionTime = 5 * time.Minute
+	// writeFailureTime is how long the rejected writes of a few messages count as an outage.
+	writeFailureTime = 5 * time.Minute
 	// Once maxRemembered messages are tracked, those that have not failed for failureTTL are
 	// dropped.
 	failureTTL    = time.Hour
@@ -23,8 +23,8 @@ const (
 //
 //   - UnstorableError: the message, which is dead-lettered immediately.
 //   - UncertainError: the message, which is dead-lettered on its last delivery.
-//   - UncertainError with Refused: the store, until it accepts another message. Then as above.
-//     If only a few messages are rejected, either of the two after rejectionTime, and the
+//   - UncertainError with WriteFailed: the store, until it accepts another message. Then as above.
+//     If only a few messages are rejected, either of the two after writeFailureTime, and the
 //     consumer limits how long that lasts.
 //   - UnavailableError or an unclassified error: the store, until ownFailures and ownFailureTime
 //     are both reached. The message is then dead-lettered immediately, because any further delivery
@@ -38,7 +38,7 @@ const (
 // does not open the breaker while they succeed, and does not use their capacity.
 //
 // The breaker's mutex guards blame.
-type blame struct {
+type history struct {
 	inFlight func(message int64) bool
 	seen     map[int64]*failures // by sequence number
 	// writes counts the writes that the store has accepted.
@@ -53,30 +53,30 @@ type failures struct {
 	firstWrites int // blame.writes at the first failure
 	writes      int // blame.writes at the last failure
 	own         int // failures with an accepted write since the previous failure
-	suspect     bool
+	failsAlone  bool
 }
 
-// suspectsInFlight counts the suspects in flight.
-func (b *blame) suspectsInFlight() int {
+// loneFailuresInFlight counts the suspects in flight.
+func (b *history) loneFailuresInFlight() int {
 	n := 0
 	for message, p := range b.seen {
-		if p.suspect && b.inFlight(message) {
+		if p.failsAlone && b.inFlight(message) {
 			n++
 		}
 	}
 	return n
 }
 
-// isSuspect reports whether a message is a suspect.
-func (b *blame) isSuspect(message int64) bool {
+// failsAlone reports whether a message is a suspect.
+func (b *history) failsAlone(message int64) bool {
 	p := b.seen[message]
-	return p != nil && p.suspect
+	return p != nil && p.failsAlone
 }
 
 // failed records an in-flight message's failure. alone is true if it was the only attempt after a
 // successful probe. failed reports whether other messages committed since this one last failed, in
 // which case the failure is not evidence against the store.
-func (b *blame) failed(message int64, alone bool, now time.Time) (others bool) {
+func (b *history) failed(message int64, alone bool, now time.Time) (others bool) {
 	p := b.seen[message]
 	if p == nil {
 		p = b.remember(message, now)
@@ -92,12 +92,12 @@ func (b *blame) failed(message int64, alone bool, now time.Time) (others bool) {
 
 	p.last = now
 	p.writes = b.writes
-	p.suspect = p.suspect || alone || p.own > 0
+	p.failsAlone = p.failsAlone || alone || p.own > 0
 	return others
 }
 
 // remember starts a history for a message. It returns nil if too many are tracked.
-func (b *blame) remember(message int64, now time.Time) *failures {
+func (b *history) remember(message int64, now time.Time) *failures {
 	if len(b.seen) >= maxRemembered {
 		for n, p := range b.seen {
 			if !b.inFlight(n) && now.Sub(p.last) > failureTTL {
@@ -115,31 +115,31 @@ func (b *blame) remember(message int64, now time.Time) *failures {
 }
 
 // own reports whether a message has failed often and long enough to be blamed.
-func (b *blame) own(message int64, now time.Time) bool {
+func (b *history) messageAtFault(message int64, now time.Time) bool {
 	p := b.seen[message]
 	return p != nil && p.own >= ownFailures && now.Sub(p.first) >= ownFailureTime
 }
 
 // cleared records that the store responded for a message, and whether it accepted the write.
-func (b *blame) cleared(message int64, wrote bool) {
+func (b *history) responded(message int64, wrote bool) {
 	delete(b.seen, message)
 	if wrote {
 		b.writes++
 	}
 }
 
-// ownRefusal reports whether a rejection is known to be specific to the message. The first never
+// othersWroteSinceFirstFailure reports whether a rejection is known to be specific to the message. The first never
 // is.
-func (b *blame) ownRefusal(message int64) bool {
+func (b *history) othersWroteSinceFirstFailure(message int64) bool {
 	p := b.seen[message]
 	return p != nil && b.writes > p.firstWrites
 }
 
-// isolated reports whether a message has failed for rejectionTime, and fewer than limit messages have
+// isolated reports whether a message has failed for writeFailureTime, and fewer than limit messages have
 // failed since the last accepted write. That is too few to tell an outage from bad messages on a
 // quiet queue. Messages that are not in flight count too, because a long wait ends in an abandon.
-func (b *blame) isolated(message int64, limit int, now time.Time) bool {
-	if p := b.seen[message]; p == nil || now.Sub(p.first) < rejectionTime {
+func (b *history) tooFewToTell(message int64, limit int, now time.Time) bool {
+	if p := b.seen[message]; p == nil || now.Sub(p.first) < writeFailureTime {
 		return false
 	}
 

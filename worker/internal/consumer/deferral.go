@@ -242,3 +242,18 @@ func isNotFound(err error) bool {
 	e, ok := errors.AsType[*azservicebus.Error](err)
 	return ok && e.Code == azservicebus.CodeNotFound
 }
+
+// reschedule updates the wait list after a settlement. A deferred message stays deferred when it is
+// abandoned or its lock expires, so it has to be recalled again.
+func (d *delivery) reschedule(action policy.Action, s Settlement) {
+	removed := s == Confirmed && (action == policy.Complete || action == policy.DeadLetter)
+	switch {
+	case removed, action != policy.Defer && !d.wasDeferred():
+		d.c.waiting.Forget(d.sequence)
+	case d.c.stopping():
+	default:
+		m := d.waiter()
+		m.Deliveries++ // as a peek would show it
+		d.c.waiting.Schedule(m)
+	}
+}

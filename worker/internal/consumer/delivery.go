@@ -10,52 +10,35 @@ import (
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/internal/flow"
 	"github.com/orderworker/orderworker/worker/internal/policy"
+	"github.com/orderworker/orderworker/worker/internal/receiver"
 	"github.com/orderworker/orderworker/worker/internal/waitlist"
 )
 
-// A delivery is one message in flight. Except for its lock, one goroutine uses it at a time.
-type delivery struct {
-	c       *Consumer
-	message *azservicebus.ReceivedMessage
-	// original is the object that the client delivered, or nil once the body has been dropped.
-	original *azservicebus.ReceivedMessage
-	sequence int64 // 0 if the broker did not set one
-	received time.Time
-	lockedAt time.Time // when the message or its session was locked
-	expires  time.Time // see [policy.Facts.Expires]; a peek does not show the entity's time to live
+// start processes each message on a pool goroutine, with the ticket that admit returns.
+func (c *Consumer) receive(
+	work context.Context,
+	messages []*azservicebus.ReceivedMessage,
+	l *receiver.Link,
+	track func(sequence int64, size int) *flow.Resources,
+) {
+	c.starting.Lock()
+	defer c.starting.Unlock()
 
-	lock           lock
-	crashes        *crashCounter // nil unless crashes are counted
-	resources      *flow.Resources
-	job            Job
-	isolationPlace chan struct{} // in the [lineup], or nil
-
-	kind         string // the route before any run, or else the subject: see [waitlist.List.LikelyToFail]
-	note         waitlist.Note
-	heldSince    time.Time // see [policy.Facts.HeldSince]
-	began        time.Time // when the latest handler run began
-	probe        bool      // the message is probing a downstream outage
-	dropped      bool      // see [delivery.dropBody]
-	ran          func()    // ends [breaker.Breaker.Running]; nil outside the handler step
-	faultUnclear bool      // see [policy.Facts.FaultUnclear]
-	recheck      bool      // see [Job.Recheck]
-	delayed      bool      // the delay before the next delivery has passed
-	warned       bool      // see [delivery.warnOfRestarts]
-}
-
-// newDelivery puts a message in flight.
-func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, resources *flow.Resources) *delivery {
-	d := &delivery{c: c, message: m, original: m, sequence: SequenceOf(m), received: time.Now(), lock: l}
-	d.lockedAt = d.received
-	d.heldSince = d.received
-	d.expires = expiresAt(m)
-	d.note, _ = waitlist.ParseNote(d.sequence, m.ApplicationProperties[PropertyRetry])
-	d.note.Sequence = d.sequence
-	d.resources = resources
-	if d.unsafeToReturn() {
-		resources.ExcludeFromReceiveAhead()
+	if c.stopping() { // the receive call outlasted stopLoops
+		go c.abandonLate(messages)
+		return
 	}
-	return d
+
+	for _, m := range messages {
+		d := c.newDelivery(m, c.newMessageLock(m, l), track(SequenceOf(m), len(m.Body)))
+		c.deferrals.arrived(d.sequence)
+
+		c.deliveries.Add(1)
+		c.config.Pool.Go(func() {
+			defer c.deliveries.Done()
+			d.settle(work, d.process(work))
+		})
+	}
 }
 
 // process works on the delivery until only its settlement is left. The caller must pass the action
@@ -104,15 +87,6 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 	return action
 }
 
-// queueForSettlement waits until another message may be settled. Sessions have a separate limit,
-// and at shutdown all parked messages are abandoned concurrently.
-func (d *delivery) queueForSettlement() {
-	if d.c.sessions != nil || d.resources.Parked() && d.c.stopping() {
-		return
-	}
-	d.resources.BeginSettlement()
-}
-
 // attempt makes passes until this delivery is over, and returns how to settle it.
 func (d *delivery) attempt(ctx context.Context) policy.Action {
 	d.awaitCrashIsolation(ctx)
@@ -143,24 +117,6 @@ func (d *delivery) attempt(ctx context.Context) policy.Action {
 			d.job.Interrupt(err)
 		}
 	}
-}
-
-// admit reports whether the message is fit for a pass.
-func (d *delivery) admit(ctx context.Context) bool {
-	if err := d.crashes.begin(ctx); err != nil {
-		d.job.Interrupt(err)
-		return false
-	}
-
-	d.job.Admit(d.message, d.lockedAt)
-	d.crashes.admitted(ctx)
-
-	s := d.job.Status()
-	d.kind = s.Route
-	if d.kind == "" && d.message.Subject != nil {
-		d.kind = textfmt.Clip(*d.message.Subject, maxNoteDetail)
-	}
-	return s.Cause == policy.CauseNone
 }
 
 // pass makes one pass in a slot.
@@ -220,17 +176,6 @@ func (d *delivery) decide(passes int) policy.Plan {
 	return plan
 }
 
-func (d *delivery) progress() policy.Progress {
-	s := d.job.Status()
-	return policy.Progress{
-		Cause:    s.Cause,
-		Runs:     s.Runs,
-		Applied:  s.Applied,
-		Recorded: s.Recorded,
-		Held:     time.Since(d.received),
-	}
-}
-
 // settle carries out the action and ends the delivery.
 func (d *delivery) settle(ctx context.Context, action policy.Action) Settlement {
 	ctx = context.WithoutCancel(ctx) // shutdown must not interrupt a settlement
@@ -259,19 +204,76 @@ func (d *delivery) settle(ctx context.Context, action policy.Action) Settlement 
 	return s
 }
 
-// reschedule updates the wait list after a settlement. A deferred message stays deferred when it is
-// abandoned or its lock expires, so it has to be recalled again.
-func (d *delivery) reschedule(action policy.Action, s Settlement) {
-	removed := s == Confirmed && (action == policy.Complete || action == policy.DeadLetter)
-	switch {
-	case removed, action != policy.Defer && !d.wasDeferred():
-		d.c.waiting.Forget(d.sequence)
-	case d.c.stopping():
-	default:
-		m := d.waiter()
-		m.Deliveries++ // as a peek would show it
-		d.c.waiting.Schedule(m)
+// A delivery is one message in flight. Except for its lock, one goroutine uses it at a time.
+type delivery struct {
+	c       *Consumer
+	message *azservicebus.ReceivedMessage
+	// original is the object that the client delivered, or nil once the body has been dropped.
+	original *azservicebus.ReceivedMessage
+	sequence int64 // 0 if the broker did not set one
+	received time.Time
+	lockedAt time.Time // when the message or its session was locked
+	expires  time.Time // see [policy.Facts.Expires]; a peek does not show the entity's time to live
+
+	lock           lock
+	crashes        *crashCounter // nil unless crashes are counted
+	resources      *flow.Resources
+	job            Job
+	isolationPlace chan struct{} // in the [lineup], or nil
+
+	kind         string // the route before any run, or else the subject: see [waitlist.List.LikelyToFail]
+	note         waitlist.Note
+	heldSince    time.Time // see [policy.Facts.HeldSince]
+	began        time.Time // when the latest handler run began
+	probe        bool      // the message is probing a downstream outage
+	dropped      bool      // see [delivery.dropBody]
+	ran          func()    // ends [breaker.Breaker.Running]; nil outside the handler step
+	faultUnclear bool      // see [policy.Facts.FaultUnclear]
+	recheck      bool      // see [Job.Recheck]
+	delayed      bool      // the delay before the next delivery has passed
+	warned       bool      // see [delivery.warnOfRestarts]
+}
+
+// newDelivery puts a message in flight.
+func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, resources *flow.Resources) *delivery {
+	d := &delivery{c: c, message: m, original: m, sequence: SequenceOf(m), received: time.Now(), lock: l}
+	d.lockedAt = d.received
+	d.heldSince = d.received
+	d.expires = expiresAt(m)
+	d.note, _ = waitlist.ParseNote(d.sequence, m.ApplicationProperties[PropertyRetry])
+	d.note.Sequence = d.sequence
+	d.resources = resources
+	if d.unsafeToReturn() {
+		resources.ExcludeFromReceiveAhead()
 	}
+	return d
+}
+
+// admit reports whether the message is fit for a pass.
+func (d *delivery) admit(ctx context.Context) bool {
+	if err := d.crashes.begin(ctx); err != nil {
+		d.job.Interrupt(err)
+		return false
+	}
+
+	d.job.Admit(d.message, d.lockedAt)
+	d.crashes.admitted(ctx)
+
+	s := d.job.Status()
+	d.kind = s.Route
+	if d.kind == "" && d.message.Subject != nil {
+		d.kind = textfmt.Clip(*d.message.Subject, maxNoteDetail)
+	}
+	return s.Cause == policy.CauseNone
+}
+
+// queueForSettlement waits until another message may be settled. Sessions have a separate limit,
+// and at shutdown all parked messages are abandoned concurrently.
+func (d *delivery) queueForSettlement() {
+	if d.c.sessions != nil || d.resources.Parked() && d.c.stopping() {
+		return
+	}
+	d.resources.BeginSettlement()
 }
 
 // recalled reports whether the message was deferred and received by its sequence number.

@@ -9,7 +9,6 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"github.com/orderworker/orderworker/internal/backoff"
-	"github.com/orderworker/orderworker/worker/internal/flow"
 	"github.com/orderworker/orderworker/worker/internal/policy"
 	"github.com/orderworker/orderworker/worker/internal/receiver"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
@@ -125,33 +124,6 @@ func waitFor(done, abort <-chan struct{}, d time.Duration) bool {
 	case <-timer.C:
 	}
 	return false
-}
-
-// start processes each message on a pool goroutine, with the ticket that admit returns.
-func (c *Consumer) receive(
-	work context.Context,
-	messages []*azservicebus.ReceivedMessage,
-	l *receiver.Link,
-	track func(sequence int64, size int) *flow.Resources,
-) {
-	c.starting.Lock()
-	defer c.starting.Unlock()
-
-	if c.stopping() { // the receive call outlasted stopLoops
-		go c.abandonLate(messages)
-		return
-	}
-
-	for _, m := range messages {
-		d := c.newDelivery(m, c.newMessageLock(m, l), track(SequenceOf(m), len(m.Body)))
-		c.deferrals.arrived(d.sequence)
-
-		c.deliveries.Add(1)
-		c.config.Pool.Go(func() {
-			defer c.deliveries.Done()
-			d.settle(work, d.process(work))
-		})
-	}
 }
 
 // abandonLate abandons messages from a receive call that returned too late.

@@ -242,3 +242,14 @@ func (s *session) settle(ctx context.Context, d *delivery, action policy.Action)
 
 	return d.settle(ctx, action) == Confirmed && action != policy.Abandon
 }
+
+func (d *delivery) progress() policy.Progress {
+	s := d.job.Status()
+	return policy.Progress{
+		Cause:    s.Cause,
+		Runs:     s.Runs,
+		Applied:  s.Applied,
+		Recorded: s.Recorded,
+		Held:     time.Since(d.received),
+	}
+}

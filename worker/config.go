@@ -35,14 +35,18 @@ type Config struct {
 	StopSessions bool
 
 	// SessionMaxCrashes dead-letters a session message once the process has died this many times
-	// while decoding, handling or committing it. Service Bus does not count those deliveries.
-	// Only a handler run that ends by itself resets the count. Counting costs two writes of the
-	// session state per attempt. It must be at least 2. Defaults to 0, which is off.
+	// while decoding, handling or committing it. Service Bus does not count those deliveries. Only
+	// a handler run that ends by itself resets the count. Counting costs two writes of the session
+	// state per attempt. It must be at least 2. Defaults to 0, which is off.
 	SessionMaxCrashes int
 
 	// DisableReceiveAhead makes the worker receive only the messages that it can start at once. By
 	// default, while messages finish quickly, it also holds those that it expects to start within a
 	// few round trips to Service Bus. It does not affect sessions.
+	//
+	// Set it for a queue on which very slow messages follow runs of quick ones. Messages that were
+	// received ahead stay with this worker while they wait for a slot, even if another replica is
+	// idle, and a shutdown may cost each a delivery.
 	DisableReceiveAhead bool
 
 	// RateLimit is the maximum number of handler runs per second in this worker, including retries.
@@ -145,6 +149,10 @@ type RetryConfig struct {
 	// Defer hands long waits to the broker by deferring the message, instead of renewing its lock.
 	// Enable it only when every replica supports it: other receivers never see a deferred message.
 	// It has no effect with sessions or on partitioned entities. Defaults to false.
+	//
+	// Each deferral counts as a delivery, so a message keeps its lock for short waits and on its
+	// last two deliveries. A worker with Defer off still processes the messages that were deferred
+	// before.
 	Defer bool
 
 	// MaxLocked is the number of messages or sessions that may wait under a lock. At this limit the
@@ -155,7 +163,8 @@ type RetryConfig struct {
 // BreakerConfig configures the circuit breaker that pauses receiving during a store outage.
 type BreakerConfig struct {
 	// Failures is the number of consecutive unavailable results that open the breaker. Defaults to
-	// 5.
+	// 5. When twice as many messages of a route fail in their handler without a commit in between,
+	// the worker suspects a downstream outage.
 	Failures int
 
 	// ProbeBase is the initial backoff between store probes, which doubles with each probe. Delays

@@ -13,7 +13,9 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
-// An engine presents a pipeline to package consumer, and reports what happens as events.
+// An engine implements [consumer.Engine] over a pipeline. The consumer receives and settles
+// messages, and calls the engine for everything that involves the handler or the store. The engine
+// starts a [job] for each delivery, and reports what happens as events.
 type engine struct {
 	pipeline *Pipeline
 	pools    pools
@@ -102,8 +104,9 @@ func (e *engine) consumerConfig(b Broker) consumer.Config {
 	return config
 }
 
-// Probe reports whether the store works and the manifest allows the worker's settings. It writes
-// only after Register, so that a failure to write remains a failure of the store.
+// Probe reports whether the store works and the manifest allows the worker's settings. Until
+// Register has been called it only reads the manifest. After that it also repeats the registration,
+// so that a store that cannot write it keeps failing its probes.
 func (e *engine) Probe(ctx context.Context) breaker.Report {
 	p := e.pipeline
 	return e.tryStore(ctx, func(ctx context.Context) error {
@@ -142,7 +145,7 @@ func (e *engine) tryStore(ctx context.Context, calls func(context.Context) error
 		return breaker.Report{Response: breaker.Misconfigured, Err: err}
 	}
 
-	// Any other failure is an outage, because a probe has no message to blame.
+	// Any other failure is an outage, because no message can have caused it.
 	return breaker.Report{Response: breaker.Unavailable, RetryAfter: failure.retryAfter, Err: err}
 }
 

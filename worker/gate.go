@@ -13,7 +13,8 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// openGate is the gate for callers without a consumer. It lets every step begin immediately.
+// openGate is the [consumer.Gate] for callers without a consumer, such as a [Committer]. It lets
+// every step begin immediately.
 type openGate struct{}
 
 func (openGate) Store(_ context.Context, step func() breaker.Report) (breaker.AtFault, error) {
@@ -54,7 +55,8 @@ func (openGate) Sleep(ctx context.Context, d time.Duration) error {
 	return context.Cause(ctx)
 }
 
-// A rerunGate is the gate for a store step that is a handler run.
+// A rerunGate is the gate for a handler run that has to wait for the store, because its previous
+// run failed to read. The circuit breaker then does not mistake a slow run for a slow store.
 type rerunGate struct{ consumer.Gate }
 
 func (g rerunGate) Store(ctx context.Context, step func() breaker.Report) (breaker.AtFault, error) {
@@ -69,8 +71,8 @@ func await(ctx context.Context, g consumer.Gate, ready <-chan struct{}) *result 
 	return nil
 }
 
-// awaitTick waits for the pacer's token, which may be nil. The message keeps its slot, so that the
-// worker receives no more, unless only its partition is throttled.
+// awaitTick waits until the pacer grants a token. A nil token needs no wait. The message keeps its
+// slot, so that the worker receives no more, unless only its partition is throttled.
 func awaitTick(ctx context.Context, g consumer.Gate, token *pace.Token) *result {
 	if token == nil {
 		return nil
@@ -96,7 +98,8 @@ func awaitTick(ctx context.Context, g consumer.Gate, token *pace.Token) *result 
 	return nil
 }
 
-// reportOf returns what a step's result and the stage that it left reveal about the store.
+// reportOf tells the circuit breaker what a step has revealed about the store's health. res is the
+// step's result, and s the stage in which it left the transaction.
 func reportOf(res *result, s stage) breaker.Report {
 	switch {
 	case res == nil && s.holdsClaim():
@@ -129,7 +132,7 @@ func reportOf(res *result, s stage) breaker.Report {
 	return report
 }
 
-// rejectedWriteError explains, for logs and health, why a rejected write counts as a store failure.
+// rejectedWriteError explains, for logs and health, why a failed write counts as a store outage.
 func rejectedWriteError(err error) error {
 	return fmt.Errorf("the store passes health probes, but rejected a write and has accepted none since: %w", err)
 }

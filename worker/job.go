@@ -23,7 +23,9 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
-// A job presents one message's transaction to package consumer, and reports its events.
+// A job is one delivery as package worker sees it. It implements [consumer.Job], which documents
+// the methods, by passing the consumer's calls to the message's transaction and reporting the
+// events.
 type job struct {
 	engine  *engine
 	t       transaction
@@ -40,6 +42,7 @@ type job struct {
 	recording sync.WaitGroup
 }
 
+// Begin implements [consumer.Engine].
 func (e *engine) Begin(
 	ctx context.Context,
 	m *azservicebus.ReceivedMessage,
@@ -147,7 +150,7 @@ func (j *job) DeliveriesLow(restarts int) {
 	j.observe(e)
 }
 
-// Drop keeps only what events and the plan for the message need.
+// Drop frees the message's content, and keeps only the fields that events and [job.Status] read.
 func (j *job) Drop() {
 	t, r := &j.t, j.t.result
 	j.t = transaction{
@@ -179,7 +182,8 @@ var committedEvents = map[Judgement]EventKind{
 	Stale:       EventStale,
 }
 
-// Conclude also begins to mark the outbox as sent, so that this overlaps the settlement.
+// Conclude reports the message's result, such as created, duplicate or conflict. It also begins to
+// mark the outbox as sent, so that this overlaps the settlement.
 func (j *job) Conclude(ctx context.Context) {
 	t, r, s := &j.t, &j.t.result, &j.sending
 	e := j.event("")
@@ -218,6 +222,8 @@ func (j *job) Conclude(ctx context.Context) {
 	}
 }
 
+// DeadLetterNote returns the reason, description and properties with which the consumer
+// dead-letters the message.
 func (j *job) DeadLetterNote() consumer.Note {
 	p := j.engine.pipeline
 	n := noteOf(j.t.export(&j.t.result), p.config.Program, p.config.Version)

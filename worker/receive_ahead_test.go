@@ -357,8 +357,8 @@ func TestCrashIsolation_MessageThatKillsTheProcessIsDeadLetteredAlone(t *testing
 	}
 }
 
-// startIsolating starts a worker, and returns as soon as it has n messages that are on their last delivery
-// after a crash. setUp runs before they arrive.
+// startIsolating starts a worker, and returns as soon as it has n messages that are on their last
+// delivery after a crash. setUp runs before they arrive.
 func (e *env) startIsolating(prefix string, n int, setUp func()) *running {
 	e.Helper()
 	e.enqueue(prefix, n)

@@ -166,7 +166,7 @@ func TestExpiry_ShutdownDeadLetters(t *testing.T) {
 	}
 }
 
-// The message waits under its lock for longer than it lives. With deferral it has been recalled, so
+// The message waits under its lock for longer than it lives. With deferral it was deferred once, so
 // it stays deferred when it is abandoned, and its note says until when.
 func TestExpiry_ShutdownReturnsMessageInTime(t *testing.T) {
 	t.Parallel()
@@ -229,7 +229,7 @@ func TestExpiry_HeldMessagesCommitAfterARejectingStoreRecovers(t *testing.T) {
 			bubble(t, servicebus.Queue{DefaultMessageTimeToLive: 2 * time.Hour}, func(e *env) {
 				e.startWarm(retryConfig(false))
 
-				// The store passes its probes, so every message becomes a suspect.
+				// The store passes its probes, so every message becomes a lone failure.
 				e.store.OnCommit(func(int, worker.Commit) *storetest.Fault { return &storetest.Fault{Err: failure} })
 				e.enqueue("order", n)
 				time.Sleep(25 * time.Minute)

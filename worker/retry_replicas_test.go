@@ -20,7 +20,8 @@ const (
 	brokerLatency   = 5 * time.Millisecond
 )
 
-// A meter counts the credits of peeks and recalls: one per message, and at least one per call.
+// A meter counts the credits of peeks and of receiving deferred messages: one per message, and at
+// least one per call.
 type meter struct {
 	mu       sync.Mutex
 	bySecond map[int64]int
@@ -125,7 +126,7 @@ func (f *meteredFleet) replace() {
 	f.add(len(old))
 }
 
-// killHalf kills half of the replicas while they recall.
+// killHalf kills half of the replicas while they receive the deferred messages.
 func (f *meteredFleet) killHalf() {
 	f.await(time.Minute, "the first commits", func() bool { return f.mem.Len() > 100 })
 	for _, r := range f.replicas[:len(f.replicas)/2] {

@@ -1,5 +1,11 @@
 // Package brokerfault classifies errors from azservicebus and its AMQP library. It is the only
 // package that inspects them, and it never matches on error text.
+//
+// # Upgrading the Service Bus SDK
+//
+// azservicebus.Error has no Unwrap, so [sdkCause] reads its private field innerErr through package
+// unsafe. If the field's name or type changes, the read is skipped, and errors are classified less
+// precisely. Run this package's tests after an upgrade to detect that.
 package brokerfault
 
 // A Fault is a category of Service Bus client error.

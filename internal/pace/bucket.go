@@ -8,8 +8,8 @@ import (
 
 // Rates are in tokens per second. A token starts a message or repeats a throttled request.
 const (
-	// firstRate is the least that a bucket begins with. A rate that is too high is corrected by a few
-	// quick 429s, but one that is too low only by slow tokens.
+	// firstRate is the least that a bucket begins with. A rate that is too high is corrected by a
+	// few quick 429s, but one that is too low only grows with its few tokens.
 	firstRate = 20.0
 	minRate   = 0.5
 
@@ -18,26 +18,29 @@ const (
 	keptShare = 0.9
 
 	// Each token adds step to the rate. That is more in proportion for a slow replica, so replicas
-	// converge on equal shares. The bounds, as shares of the rate, keep the number of tokens between
-	// two 429s in the tens at any rate.
+	// converge on equal shares. The bounds, as shares of the rate, keep the number of tokens
+	// between two 429s in the tens at any rate.
 	step      = 0.2
 	minGrowth = 0.003
 	maxGrowth = 0.012
 	// headroom limits the rate to a multiple of what the store has been accepting, plus firstRate.
 	headroom = 1.25
 
-	// A slow bucket has too few tokens to grow by. So, up to firstRate, its rate is at least recovery
-	// times the square of the seconds since its last 429: 1.8 after three seconds, and 5 after five.
+	// A slow bucket has too few tokens to grow by. So, up to firstRate, its rate is at least
+	// recovery times the square of the seconds since its last 429: 1.8 after three seconds, and 5
+	// after five.
 	recovery = 0.2
 
-	// In a backlog, each token makes room for a new message. When that is overdue, the backlog has
-	// ended, and the other replicas are leaving their shares unused. The messages that still wait
-	// then get at least hurry times the square of the overdue seconds: 7.5 after half a second.
+	// The rates of replicas drift apart, so a slow one would still hold messages when the others
+	// have finished and leave their throughput unused. It notices that the backlog has ended
+	// because a token no longer makes room for a new message: the next message is overdue. The
+	// messages that still wait then get a rate of at least backlogEndRate times the square of the
+	// overdue seconds: 7.5 after half a second.
 	backlogEndRate = 30.0
 )
 
 const (
-	// memory is how long a bucket stays paced after its last 429.
+	// pacedFor is how long a bucket stays paced after its last 429.
 	pacedFor = 30 * time.Second
 	// maxPause limits how long the hint of one 429 holds up other messages.
 	maxPause = time.Second
@@ -45,7 +48,8 @@ const (
 	catchUp = 10 * time.Millisecond
 )
 
-// A bucket grants tokens at a rate. The pacer's lock guards it.
+// A bucket is a token bucket that saves up no tokens, and whose rate adapts to the 429s. The
+// pacer's lock guards it.
 type bucket struct {
 	rate float64 // 0 while the bucket is not paced
 
@@ -127,7 +131,7 @@ func (b *bucket) leave(token *Token) {
 	b.starts = slices.DeleteFunc(b.starts, isToken)
 }
 
-// slow records a 429, and grants no token until its hint has passed. Requests in flight are
+// slow records a 429, and grants no token until its retry hint has passed. Requests in flight are
 // throttled together, so one whose token came before the latest pause ended does not lower the rate
 // again.
 func (b *bucket) slow(now, tokenAt time.Time, hint time.Duration) {

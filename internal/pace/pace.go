@@ -1,11 +1,34 @@
 // Package pace slows a replica to the throughput that its store accepts.
 //
-// After a 429, messages wait for a token before their handler runs. They hold no claim then, and no
-// timeout is running. Work that has begun is never held up, unless its own request is throttled.
-// The relay's outboxes wait in the same queue, before they are taken up.
-// A client's request waits only briefly for its token, and is refused if that does not come.
+// The worker puts a [Tracker] into the context of each message, and the store reports its 429s to
+// it. Until the first 429, nothing waits. After one, the replica's [Pacer] hands out tokens at a
+// rate, as a token bucket does. A 429 lowers the rate and each token raises it a little; [bucket]
+// has the formulas. Pacing ends pacedFor after the last 429, or when the worker calls [Pacer.Reset]
+// because its circuit breaker has opened or closed.
 //
-// The worker puts a [Tracker] into the context of each message, and the store reports to it.
+// # Who needs a token
+//
+//   - A message needs one before its handler runs. It holds no claim then, and no store timeout is
+//     running. It keeps its slot, so the replica receives no more than it can commit. Work that has
+//     begun is never held up, unless its own request is throttled.
+//   - An outbox needs one before the relay takes it up, and waits in the same queue as the
+//     messages.
+//   - A throttled request needs one to be repeated, and goes ahead of new messages. See [Repeats].
+//   - An HTTP client's request needs one before its lookup, and is turned away if none comes within
+//     [ClientPatience]. See [Tracker.Admit]. A Committer has one pacer for requests and another for
+//     its relay. A 429 slows the first only if that store request has been throttled for
+//     ClientPatience, so messages and outboxes give way first.
+//
+// The operator commands are not paced. An erasure has a rate of its own, because it must leave
+// throughput unused.
+//
+// # Hot partitions
+//
+// One busy partition can be throttled while the container has throughput left. If hotAfter
+// throttled messages in a row belong to one partition, while other partitions have messages too, it
+// gets its own bucket. Its messages are parked while they wait, so that the others keep running.
+// The pacer does not know physical partitions, so other keys that share the hot one's can still
+// slow the whole replica.
 package pace
 
 import (
@@ -36,7 +59,8 @@ type Pacer struct {
 	// latest is the partition of the latest message, and mixedAt is when that last changed.
 	latest  string
 	mixedAt time.Time
-	// suspect is the partition of the latest throttled messages of the shared bucket.
+	// candidate is the partition of the latest throttled message of the shared bucket, and
+	// candidateStreak counts its throttled messages in a row.
 	candidate       string
 	candidateStreak int
 }
@@ -126,8 +150,9 @@ func (p *Pacer) throttled(t *Tracker, hint, lasted time.Duration) {
 	now := time.Now()
 	p.throttledAt = now
 
-	// Clients ignore the brief throttling that slows messages, so a backlog makes room for them.
-	if t.tokenAt.IsZero() || t.client && lasted < ClientPatience {
+	// Brief throttling slows messages but not HTTP clients, so a backlog makes room for clients.
+	briefForClient := t.client && lasted < ClientPatience
+	if t.tokenAt.IsZero() || briefForClient {
 		return
 	}
 
@@ -140,8 +165,8 @@ func (p *Pacer) throttled(t *Tracker, hint, lasted time.Duration) {
 	t.tokenAt = time.Time{}
 }
 
-// considerHot gives a partition its own bucket once it alone is throttled among several. The caller
-// holds mu.
+// considerHot counts a throttled message against its partition, and gives that its own bucket once
+// it alone is throttled among several. The caller holds mu.
 func (p *Pacer) considerHot(partition string, now time.Time) {
 	if partition != p.candidate {
 		p.candidate = partition
@@ -149,7 +174,8 @@ func (p *Pacer) considerHot(partition string, now time.Time) {
 	}
 
 	p.candidateStreak++
-	if p.candidateStreak < hotAfter || now.Sub(p.mixedAt) > pacedFor {
+	onlyPartition := now.Sub(p.mixedAt) > pacedFor
+	if p.candidateStreak < hotAfter || onlyPartition {
 		return
 	}
 
@@ -179,20 +205,20 @@ func (p *Pacer) Reset() {
 	p.release(&p.shared, time.Now())
 }
 
-// A Token is a place in a bucket's queue.
+// A Token is a token that has been asked for, and waits in a bucket's queue until it is granted.
 type Token struct {
 	tracker *Tracker
 	bucket  *bucket
 	ready   chan struct{}
 }
 
-// Ready returns a channel that is closed when the token has come.
+// Ready returns a channel that is closed when the token is granted.
 func (t *Token) Ready() <-chan struct{} { return t.ready }
 
 // Hot reports whether only this partition waits, so that other messages could run meanwhile.
 func (t *Token) Hot() bool { return t.bucket != &t.tracker.pacer.shared }
 
-// Leave gives up a token that has not come.
+// Leave gives up a token that has not been granted.
 func (t *Token) Leave() {
 	t.tracker.pacer.mu.Lock()
 	defer t.tracker.pacer.mu.Unlock()

@@ -10,10 +10,11 @@ import (
 
 const (
 	// maxRepeatTime limits how long one throttled request is repeated. It is also how long a store
-	// must accept no write for that failure to count as an outage.
+	// must accept no write for that failure to count as an outage, and how long after the last 429
+	// a client's request needs a token.
 	maxRepeatTime = 5 * time.Second
-	// starvedAfter is the time without an accepted write after which repeats need no token. A slow
-	// bucket asks too rarely to compete with other clients, or to tell them from an outage.
+	// starvedAfter is the time without an accepted write after which repeats need no token. At a
+	// low rate they would lose to the store's other clients until those looked like an outage.
 	starvedAfter = maxRepeatTime / 2
 
 	// ClientPatience is how long a client's request waits for a token, and how long it must stay
@@ -48,7 +49,9 @@ func (p *Pacer) WithTracker(ctx context.Context) context.Context {
 	return context.WithValue(ctx, trackerKey{}, &Tracker{pacer: p})
 }
 
-// Urgent returns a context whose throttled requests are repeated without waiting for a token.
+// Urgent returns a context whose throttled requests are repeated without waiting for a token. It is
+// for calls that must not queue behind new work, such as a step's result, the renewal and release
+// of a claim, a probe, or an HTTP request that has begun.
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
 
 // From returns the tracker of ctx, or nil.
@@ -66,8 +69,8 @@ func (t *Tracker) Start(partition string) *Token {
 }
 
 // Admit is [Tracker.Start] for a client's request. It waits for the token, and returns false if the
-// request should be refused instead. It refuses none once the throttling has ended, although the
-// bucket stays slow for longer.
+// request should be turned away instead. It turns none away once the throttling has ended, although
+// the bucket stays slow for longer.
 func (t *Tracker) Admit(ctx context.Context, partition string) bool {
 	t.pacer.mu.Lock()
 	t.client = true
@@ -98,7 +101,8 @@ func (t *Tracker) Admit(ctx context.Context, partition string) bool {
 func (t *Tracker) Wrote() { t.pacer.wroteAt.Store(new(time.Now())) }
 
 // CrowdedOut reports whether, since the last call, a request was given up while the store accepted
-// other writes. Such a failure is neither an outage nor the fault of the message.
+// other writes of this replica. Such a failure is neither an outage nor the fault of the message,
+// so it does not count towards the circuit breaker, and the message waits within its delivery.
 func (t *Tracker) CrowdedOut() bool { return t != nil && t.crowdedOut.Swap(false) }
 
 // Repeats times the repetitions of one throttled request.

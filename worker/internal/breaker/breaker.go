@@ -1,5 +1,16 @@
 // Package breaker implements the store's circuit breaker. It pauses processing during an outage,
 // ramps it up afterwards, and attributes failed writes to the message or the store.
+//
+// Each lookup, claim or commit needs a [Permit], and reports its result. While the store is
+// healthy the breaker is [Closed], and grants each permit at once.
+//
+// After a start or an outage, the worker receives one message and waits for its commit before it
+// receives more, so that a store that still fails costs few deliveries. A slow handler must not
+// hold up the queue meanwhile, so each run that lasts slowAfter lets one more message in. [State]
+// lists the stages.
+//
+// One bad message must not look like an outage. [history] explains how the two are told apart, and
+// defines a lone failure.
 package breaker
 
 import (
@@ -54,11 +65,11 @@ type Breaker struct {
 	// proven is true once the store has responded to a commit. Until then, only one message at a
 	// time may call it.
 	proven bool
-	// unwritten counts the calls of WithoutStore while proven is false.
+	// withoutStore counts the calls of WithoutStore while proven is false.
 	withoutStore int
 	// slow counts the handler runs that have lasted slowAfter.
 	slow int
-	// loneFailuresMayTry lets a suspect run this trial, because no other message has decided it.
+	// loneFailuresMayTry lets a lone failure run this trial, because no other message has.
 	loneFailuresMayTry bool
 }
 
@@ -85,8 +96,9 @@ func (b *Breaker) Waiting() int {
 	return b.waiting
 }
 
-// Room returns how many more messages may start when inFlight are in flight. Suspects are not
-// counted, up to twice the capacity. A closed breaker allows ahead more.
+// Room returns how many more messages may start when inFlight are in flight. Lone failures are not
+// counted, up to twice the capacity. ahead is the number of messages to receive ahead, which only a
+// closed breaker allows.
 func (b *Breaker) Room(inFlight, ahead int) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -108,7 +120,7 @@ func (b *Breaker) Room(inFlight, ahead int) int {
 }
 
 // WithoutStore records that a message finished or began waiting without calling the store. That
-// proves nothing about the store, so one more message is admitted.
+// proves nothing about the store, so one more message is let in.
 func (b *Breaker) WithoutStore() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -137,7 +149,8 @@ type Permit struct {
 	message int64
 }
 
-// UncountedPermit returns a permit that no breaker has given, so its report changes no breaker's state.
+// UncountedPermit returns a permit that no breaker has given, so its report changes no breaker's
+// state.
 func UncountedPermit(message int64) Permit { return Permit{epoch: -1, message: message} }
 
 // TryAcquire returns a permit if the message may be committed immediately.
@@ -148,12 +161,12 @@ func (b *Breaker) TryAcquire(message int64) (Permit, bool) {
 }
 
 func (b *Breaker) tryLocked(message int64) (Permit, bool) {
-	// Only the trial during an incident has a deadline, so only there may a suspect wait for
-	// others.
+	// A lone failure would fail the trial and reopen the breaker, so it lets others try first. It
+	// does so only after an outage, because only that trial has a deadline.
 	yields := b.incidentLocked() && !b.loneFailuresMayTry && b.history.failsAlone(message)
-	permitted := b.state == Closed || b.state == Ramp && b.active < b.limit ||
-		b.state == Trial && b.active == 0 && !yields
-	if !permitted {
+	runsTrial := b.state == Trial && b.active == 0 && !yields
+	withinRamp := b.state == Ramp && b.active < b.limit
+	if b.state != Closed && !withinRamp && !runsTrial {
 		return Permit{}, false
 	}
 
@@ -168,7 +181,7 @@ func (b *Breaker) Acquire(ctx context.Context, stop <-chan struct{}, message int
 	defer b.mu.Unlock()
 
 	if b.state == Trial && b.history.failsAlone(message) {
-		b.broadcastLocked() // a waiting suspect makes room for another message to run the trial
+		b.broadcastLocked() // its wait makes room for another message to run the trial
 	}
 
 	for {
@@ -210,12 +223,13 @@ func (b *Breaker) countWaitingLocked(failsAlone bool, n int) {
 	}
 }
 
-// Report releases a permit and records the store's response. For a failed write it returns the
-// blame.
+// Report releases a permit and records the store's response. For a failed write it returns who is
+// at fault.
 func (b *Breaker) Report(p Permit, r Report) AtFault {
 	b.mu.Lock()
 	b.lastReport = time.Now()
 
+	// A failed write counts as an outage until the store has accepted the write of another message.
 	tooFewToTell := false
 	if r.Response == WriteFailed && !b.history.othersWroteSinceFirstFailure(p.message) {
 		r.Response = Unavailable
@@ -373,7 +387,8 @@ const (
 	Responded
 	// Wrote: the store accepted a write.
 	Wrote
-	// WriteFailed: the store rejected this write but passes probes, so either may be at fault.
+	// WriteFailed: the store answered this write with an error but passes probes, so the message or
+	// the store may be at fault.
 	WriteFailed
 	// Unavailable: the store is temporarily unavailable.
 	Unavailable
@@ -393,7 +408,7 @@ type Report struct {
 
 func (r Report) failed() bool { return r.Response == Unavailable || r.Response == Misconfigured }
 
-// A AtFault attributes a failed write to the message or the store.
+// AtFault attributes a failed write to the message or the store.
 type AtFault int
 
 // The values of AtFault.
@@ -411,7 +426,8 @@ type Change struct {
 	Opened, Closed bool
 	// Misconfigured is true if an operator must fix the configuration.
 	Misconfigured bool
-	// FailedMessage is the sequence number of the message whose rejected write opened the breaker, or 0.
+	// FailedMessage is the sequence number of the message whose failed write opened the breaker, or
+	// 0.
 	FailedMessage int64
 	Cause         error
 	// Lasted is the duration of the incident that ended, or zero at startup.

@@ -62,7 +62,7 @@ func TestCapacity_PredictsSaturatedThroughput(t *testing.T) {
 				t.Logf("model %.0f, simulated %.0f messages a second, ratio %.3f", model, f.rate(8), model/f.rate(8))
 				tolerance := 0.06
 				if !l.DisableReceiveAhead && l.Broker > l.Store+l.Handler {
-					tolerance = 0.12 // credits and tokens are both at their bound, and wait for each other
+					tolerance = 0.12 // credits and settlements are at their bounds, and wait for each other
 				}
 				require.InEpsilon(t, f.rate(8), model, tolerance)
 			})
@@ -241,7 +241,7 @@ func TestFleet_SaturatesThrottledStore(t *testing.T) {
 	}
 }
 
-// The store rejects all requests from 2,000 replicas for three minutes.
+// The store fails all requests from 2,000 replicas for three minutes.
 func TestFleet_StoreOutageLosesNothing(t *testing.T) {
 	simulation.Long(t)
 	t.Parallel()

@@ -19,7 +19,7 @@ import (
 // store's physical partitions. It runs on one goroutine in a synctest bubble, so it is
 // deterministic. Each replica uses a real Breaker, whose private steps it calls because
 // [Breaker.Run] and [Breaker.Acquire] would block, and a real [flow.Controller], which it asks only
-// for slots and tokens that are free.
+// for slots and settlements that need no wait.
 //
 // It has no pacer: a throttled request is retried a few times and then fails, which is the worst
 // case for the breaker. The TestThrottling tests of package worker show what the product does.
@@ -64,12 +64,12 @@ type worker struct {
 	b                          *Breaker
 	flow                       *flow.Controller
 	ahead                      int // as of the latest call of flow.Room
-	slots, tokens              pool
+	slots, settlements         pool
 	calling, stopping, probing bool
 	waiting                    []*job // for a permit
 }
 
-// A pool queues the steps that would block on a slot or a settlement token.
+// A pool queues the steps that would block on a slot or on the settlement limit.
 type pool struct {
 	used    int
 	waiting []func()
@@ -315,7 +315,7 @@ func (w *worker) count(j *job, n int) {
 }
 
 // call simulates one store request, which the client retries after a 429.
-func (j *job) call(p Permit, refused int) {
+func (j *job) call(p Permit, throttled int) {
 	f := j.w.f
 	f.after(f.latency(f.load.Store), func() {
 		left := &f.partitions[f.messages[j.id].partition]
@@ -325,8 +325,8 @@ func (j *job) call(p Permit, refused int) {
 			j.w.b.Report(p, Report{Response: Wrote})
 			j.leaveSlot()
 			j.complete()
-		case refused < sdkRetries:
-			f.after(f.retryAfter(), func() { j.call(p, refused+1) })
+		case throttled < sdkRetries:
+			f.after(f.retryAfter(), func() { j.call(p, throttled+1) })
 		default:
 			j.w.b.Report(p, Report{Response: Unavailable, RetryAfter: time.Duration(f.retryAfter()) * time.Millisecond})
 			j.leaveSlot()
@@ -360,27 +360,27 @@ func (j *job) pause() {
 // settle calls settled once the broker has responded to a settlement.
 func (j *job) settle(settled func()) {
 	w := j.w
-	w.tokens.waiting = append(w.tokens.waiting, func() {
+	w.settlements.waiting = append(w.settlements.waiting, func() {
 		j.resources.BeginSettlement()
 		w.f.after(w.f.latency(w.f.load.Broker), func() {
 			j.resources.Close()
 			settled()
-			w.tokens.used--
-			w.grantTokens()
+			w.settlements.used--
+			w.grantSettlements()
 			w.receive()
 		})
 	})
-	w.grantTokens()
+	w.grantSettlements()
 }
 
-// grantTokens starts one settlement at a time, because each may lower the number of tokens.
-func (w *worker) grantTokens() {
-	for len(w.tokens.waiting) > 0 {
+// grantSettlements starts one settlement at a time, because each may lower the limit.
+func (w *worker) grantSettlements() {
+	for len(w.settlements.waiting) > 0 {
 		w.flow.Room()
-		if w.tokens.used >= w.f.load.Slots+w.ahead {
+		if w.settlements.used >= w.f.load.Slots+w.ahead {
 			return
 		}
-		w.tokens.grant(w.tokens.used + 1)
+		w.settlements.grant(w.settlements.used + 1)
 	}
 }
 

@@ -12,7 +12,7 @@ func TestHistory_CountsOnlyLoneFailuresInFlight(t *testing.T) {
 	s := history{seen: map[int64]*failures{}, inFlight: func(int64) bool { return inFlight }}
 
 	require.False(t, s.failed(7, false, time.Now()))
-	require.Zero(t, s.loneFailuresInFlight(), "the store may be to blame")
+	require.Zero(t, s.loneFailuresInFlight(), "the store may be at fault")
 
 	s.responded(8, true)
 	require.True(t, s.failed(7, false, time.Now()))

@@ -118,7 +118,7 @@ func (b *Breaker) recordProbe(r Report) {
 	b.notify(change)
 }
 
-// Trip opens the breaker for the failure of a call that, like a probe, has no message to blame.
+// Trip opens the breaker for the failure of a call that, like a probe, belongs to no message.
 func (b *Breaker) Trip(r Report) {
 	b.mu.Lock()
 	b.lastReport = time.Now()
@@ -146,8 +146,8 @@ func (b *Breaker) recordIdleProbe(r Report, begun time.Time) {
 	b.notify(change)
 }
 
-// endIdleTrial ends a trial that had no message to try, relying on the probe alone. Otherwise
-// the waiting suspects get their turn, since no other message has been conclusive.
+// endIdleTrial ends a trial that had no message to try, relying on the probe alone. Otherwise it
+// lets the waiting lone failures try, since no other message has been conclusive.
 func (b *Breaker) endIdleTrial(inFlight int) {
 	b.mu.Lock()
 	idle := inFlight == 0 && b.active == 0

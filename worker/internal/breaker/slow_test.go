@@ -70,7 +70,7 @@ func TestBreaker_SlowRunLendsItsPermit(t *testing.T) {
 	}
 }
 
-func TestBlame_Isolated(t *testing.T) {
+func TestHistory_TooFewToTell(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for name, tt := range map[string]struct {
 		failing, inFlight int64

@@ -1,5 +1,31 @@
 // Package consumer receives messages from Service Bus, decides when each runs, and settles it. It
-// alone renews locks and settles messages. What a message means is up to the [Engine].
+// alone renews locks and settles messages. Handling and committing a message is up to the [Engine],
+// which package worker implements.
+//
+// Start with delivery.go, which takes one message through receive, pass, decide and settle. Each
+// optional mechanism is explained at its type:
+//
+//   - [deferrals] leaves long waits to Service Bus, and receives the messages when they are due.
+//   - [crashIsolation] finds the message that kills the process.
+//   - [session] processes the messages of a session in order. [crashCounter] counts their crashes,
+//     and [sessionMark] stops a session at a dead letter.
+//
+// Package policy decides on retries, package flow limits the work in flight, package waitlist wakes
+// waiting messages, and package breaker pauses the work during a store outage.
+//
+// # Terms
+//
+// These add to the terms of package worker.
+//
+//   - A link credit, or credit, is permission to receive one message. It is unrelated to the
+//     Service Bus credits in which a Standard namespace counts operations.
+//   - A message is parked while it waits under its lock without a credit, so that another message
+//     is received in its place.
+//   - To return a message is to end its delivery without removing it from the queue, which spends
+//     one of its deliveries.
+//   - The retry note is the [waitlist.Note] that a returned message carries in an application
+//     property.
+//   - The drain is the part of a shutdown in which the messages in flight may finish.
 package consumer
 
 import (

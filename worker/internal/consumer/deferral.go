@@ -27,8 +27,8 @@ type Deferrer interface {
 var errCannotDefer = errors.New("worker: the receiver does not implement DeferringReceiver")
 
 const (
-	// A scan peeks scanPage messages per second. Each costs one of the Standard tier's 1,000
-	// credits per second.
+	// A scan peeks scanPage messages per second. Each costs one of the 1,000 Service Bus credits
+	// that a Standard namespace has per second.
 	scanPage = 50
 	// scanYield is about how many seconds a scan that slows down waits before each page.
 	scanYield = 10
@@ -42,6 +42,27 @@ const (
 
 // deferrals finds deferred messages and receives them when they are due. It is safe for concurrent
 // use.
+//
+// A deferred message stays in the queue without a lock, so its wait costs neither renewals nor
+// memory. But Service Bus never offers it again: a worker has to ask for it by its sequence number.
+// Package policy decides when to defer, and the due time travels in the retry note.
+//
+// # Finding deferred messages
+//
+// A replica keeps the messages that it deferred in its wait list. It may die, so every replica also
+// scans the queue by peeking (see [scan], and [policy.Scans] for how often). It adopts the deferred
+// messages that it finds: it adds them to its own wait list, with a head start for the replica that
+// deferred them. A message without a retry note was deferred by another application, and is left
+// alone.
+//
+// A worker with deferral off scans too, though rarely, so that turning it off strands nothing. It
+// opens the second connection only for a scan, until it has seen a deferred message.
+//
+// # Receiving them
+//
+// [deferrals.receiveLoop] receives the due messages, at the rate of [policy.DeferredReceivePause].
+// Several replicas may want the same message, and the lock decides between them. A receive is
+// contested if it does not get the message that it asked for.
 type deferrals struct {
 	c *Consumer
 	// connection is separate from the receive loop's and opened on first use. A page of large
@@ -53,11 +74,11 @@ type deferrals struct {
 	unsupported atomic.Bool
 	// partitioned disables deferral, because peeking a partitioned entity may miss messages.
 	partitioned atomic.Bool
-	// front is the highest sequence number received.
+	// highestReceived is the highest sequence number that has been received.
 	highestReceived atomic.Int64
-	// streak sets the pace of recalls. See [policy.DeferredReceivePause].
+	// streak counts the consecutive uncontested receives. See [policy.DeferredReceivePause].
 	streak atomic.Int64
-	// contested is true if a streak has ended since the scan's last page.
+	// contested is true if a receive was contested since the scan's last page.
 	contested atomic.Bool
 
 	// expected is closed by expect, once deferral is on or a deferred message has been seen.
@@ -90,6 +111,8 @@ func (f *deferrals) open(ctx context.Context) (receiver.Client, error) {
 	return client, err
 }
 
+// enabled reports whether messages may be deferred. In a session, later messages would overtake a
+// deferred one.
 func (f *deferrals) enabled() bool {
 	return f.c.config.Defer && f.c.sessions == nil && !f.unsupported.Load() && !f.partitioned.Load()
 }
@@ -153,8 +176,9 @@ func (f *deferrals) awaitScan(ctx context.Context, scans policy.Scans) bool {
 	return ctx.Err() == nil
 }
 
-// scan searches the whole queue, and then forgets the deferred messages that are gone. It
-// returns how long the last pass took, which is what the next scan will cost.
+// scan searches the whole queue, and then forgets the deferred messages that are gone. A search
+// that reaches scanQuota starts over. It returns how long the last search took, which is what the
+// next scan will cost.
 func (f *deferrals) scan(ctx context.Context) (time.Duration, error) {
 	for {
 		began := time.Now()
@@ -171,14 +195,17 @@ func (f *deferrals) scan(ctx context.Context) (time.Duration, error) {
 // headStart returns how long a due message is left to the replica that deferred it.
 func headStart() time.Duration { return adoptGrace/10 + rand.N(adoptGrace) }
 
-// awaitPage paces a scan that has just peeked n messages. It slows down while recalls are queued,
-// since it could only add to them, and after a contested recall, since another replica is then
-// working on the same page.
+// awaitPage limits the rate of a scan that has just peeked n messages. It waits longer while many
+// due messages are queued, since the scan could only add to them, and after a contested receive,
+// since another replica is then working on the same page.
 func (f *deferrals) awaitPage(ctx context.Context, n int) {
 	backoff.Sleep(ctx, time.Duration(n)*time.Second/scanPage)
 
 	contested := f.contested.Swap(false)
-	for left := scanYield/2 + rand.N(scanYield); left > 0 && (contested || f.c.waiting.Queued() >= scanPage); left-- {
+	for seconds := scanYield/2 + rand.N(scanYield); seconds > 0; seconds-- {
+		if !contested && f.c.waiting.Queued() < scanPage {
+			return
+		}
 		backoff.Sleep(ctx, time.Second)
 	}
 }
@@ -244,13 +271,15 @@ func isNotFound(err error) bool {
 }
 
 // reschedule updates the wait list after a settlement. A deferred message stays deferred when it is
-// abandoned or its lock expires, so it has to be recalled again.
+// abandoned or its lock expires, so it has to be scheduled again.
 func (d *delivery) reschedule(action policy.Action, s Settlement) {
 	removed := s == Confirmed && (action == policy.Complete || action == policy.DeadLetter)
+	deferred := action == policy.Defer || d.wasDeferred()
+
 	switch {
-	case removed, action != policy.Defer && !d.wasDeferred():
+	case removed, !deferred:
 		d.c.waiting.Forget(d.sequence)
-	case d.c.stopping():
+	case d.c.stopping(): // a scan of another replica will find it
 	default:
 		m := d.waiter()
 		m.Deliveries++ // as a peek would show it

@@ -53,7 +53,7 @@ func (f *deferrals) receiveLoop(ctx, work context.Context) {
 	}
 }
 
-// recall receives and starts one deferred message: m, or the next in the queue if m is gone.
+// receiveDue receives and starts one deferred message: m, or the next in the queue if m is gone.
 func (f *deferrals) receiveDue(work context.Context, m waitlist.Message) {
 	defer f.credits.Free()
 
@@ -80,10 +80,11 @@ func (f *deferrals) track(sequence int64, size int) *flow.Resources {
 	return f.c.flow.Track(sequence, size, f.credits.Free)
 }
 
-// confirm peeks m, because receiving spends a delivery, and returns the message to receive.
+// confirm checks by a peek that m is still due, because receiving it spends a delivery. It returns
+// the message to receive.
 //
 // If m is gone, the peek returns the next message in the queue. That one stands in for m, and those
-// in between are gone too, so a replica pays little for the messages that others have recalled.
+// in between are gone too, so a replica pays little for the messages that others have processed.
 func (f *deferrals) confirm(ctx context.Context, m waitlist.Message) (waitlist.Message, bool) {
 	waiting := f.c.waiting
 	began := time.Now()
@@ -112,18 +113,23 @@ func (f *deferrals) confirm(ctx context.Context, m waitlist.Message) (waitlist.M
 	}
 
 	note, ok := deferredNote(page[0])
-	switch {
-	case !ok:
+	if !ok {
 		waiting.Forget(m.Sequence)
 		return m, false
-	case note.Due.After(time.Now()) && (!m.Early || note.LastFailure.After(m.LastFailure)):
-		waiting.AdoptAgain(waiterOf(page[0], note), headStart()) // another replica has retried it
+	}
+
+	// Another replica may have retried the message and deferred it anew. The due time shows that,
+	// except for a message that was woken early, which is not due in either case.
+	notDue := note.Due.After(time.Now())
+	failedAgain := note.LastFailure.After(m.LastFailure)
+	if notDue && (!m.Early || failedAgain) {
+		waiting.AdoptAgain(waiterOf(page[0], note), headStart())
 		return m, false
 	}
 	return m, true
 }
 
-// receive locks a deferred message, or postpones it and returns nil. It takes one per call, because
+// lock receives a deferred message, or postpones it and returns nil. It takes one per call, because
 // the broker fails a whole call if any of its messages is unavailable.
 func (f *deferrals) lock(ctx context.Context, m waitlist.Message) *azservicebus.ReceivedMessage {
 	received, _ := f.fetch(ctx, func(ctx context.Context, c receiver.Client) ([]*azservicebus.ReceivedMessage, error) {

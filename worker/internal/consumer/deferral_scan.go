@@ -8,28 +8,31 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// scanQuota is how many scheduled messages a scan passes before it makes way for another. That is a
-// minute's worth, so old messages delay the next look at the newest ones by no more.
+// scanQuota is how many scheduled messages a scan passes before it starts over. That is a minute's
+// worth, so old messages delay the next look at the newest ones by no more.
 const scanQuota = 60 * scanPage
 
 var errScanQuota = errors.New("worker: the scan has passed its quota of scheduled messages")
 
-// A scan is one search of the queue for deferred messages.
+// A scan is one search of the queue for deferred messages. It peeks from the front of the queue to
+// the backlog: the messages that have never been delivered, and so cannot be deferred.
 //
 // A peek cannot filter, so the scan has to pass scheduled messages too. It passes each only once in
-// the life of a process. While many are left, it looks at the newest messages first, because a
-// retry waits for hours and a timeout may wait for years.
+// the life of a process. If it meets a page's worth of new ones, it jumps to the end and works back
+// from the newest messages, because a retry waits for hours and a timeout may wait for years.
 type scan struct {
 	f *deferrals
 	// passed counts the scheduled messages that no earlier peek had shown.
 	passed int
 }
 
-// run adopts every deferred message. It starts at the lowest sequence number, because any message
-// behind a cursor could be deferred later.
+// run adopts every deferred message. It starts at the lowest sequence number each time, because a
+// message that an earlier scan passed may have been deferred since.
 func (s *scan) run(ctx context.Context) error {
 	low, over := int64(0), false
-	for s.passed < scanPage || s.f.partitioned.Load() { // only other entities are ordered by age
+
+	// Forwards. A partitioned entity is not ordered by age, so it is read forwards to the end.
+	for s.passed < scanPage || s.f.partitioned.Load() {
 		var err error
 		low, over, err = s.page(ctx, s.f.scheduled.skip(low))
 		if over || err != nil {
@@ -42,6 +45,7 @@ func (s *scan) run(ctx context.Context) error {
 		return err
 	}
 
+	// Backwards from the end, in ranges that double.
 	for to, width := int64(math.MaxInt64), int64(scanPage); to > low; width *= 2 {
 		from = max(from-width, low)
 		if err := s.between(ctx, from, to); err != nil {
@@ -96,7 +100,9 @@ func (s *scan) page(ctx context.Context, from int64) (next int64, over bool, err
 	if f.partitioned.Load() { // the peek may have missed messages in between
 		f.scheduled.reset()
 	}
-	if len(page) == 0 || next == from || !found && f.inBacklog(page[len(page)-1]) {
+
+	atEnd := len(page) == 0 || next == from
+	if atEnd || !found && f.inBacklog(page[len(page)-1]) {
 		return next, true, nil
 	}
 

@@ -14,7 +14,25 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/waitlist"
 )
 
-// start processes each message on a pool goroutine, with the ticket that admit returns.
+// This file takes one message from its receipt to its settlement, in four steps:
+//
+//  1. receive starts a goroutine for the message, which keeps its lock renewed.
+//  2. pass has the engine run the handler and commit. The result is a [policy.Cause].
+//  3. decide turns that cause into an action. A new order and a duplicate both have CauseCommitted,
+//     which becomes Complete. A conflict has CauseConflict, which becomes DeadLetter. The table is
+//     in policy/decide.go.
+//  4. settle sends the action to Service Bus.
+//
+// Most messages take each step once. The detours are:
+//
+//   - Retry waits (delivery_wait.go), if decide chooses another pass.
+//   - Deferral (deferral.go), if Retry.Defer is on and a wait is long.
+//   - Crash isolation (delivery_isolation.go), if an earlier delivery may have killed the process.
+//   - Sessions (session.go), if the queue has them. A session replaces receive with its own loop.
+
+// receive takes the messages that [receiver.Receiver.Run] has received, and processes and settles
+// each on its own goroutine. track takes a message's link credit. l is the link that delivered
+// them. It is nil for a deferred message, which [deferrals] passes in when it is due.
 func (c *Consumer) receive(
 	work context.Context,
 	messages []*azservicebus.ReceivedMessage,
@@ -36,17 +54,21 @@ func (c *Consumer) receive(
 		c.deliveries.Add(1)
 		c.config.Pool.Go(func() {
 			defer c.deliveries.Done()
-			d.settle(work, d.process(work))
+
+			action := d.process(work)
+			d.settle(work, action)
 		})
 	}
 }
 
-// process works on the delivery until only its settlement is left. The caller must pass the action
-// to [delivery.settle].
+// process does everything but the settlement, and returns the action that the caller must pass to
+// [delivery.settle]. The two are separate so that a session can overlap a completion with its next
+// message.
 func (d *delivery) process(ctx context.Context) policy.Action {
 	ctx, d.job = d.c.engine.Begin(ctx, d.message, d.c.flow.InFlight())
 	action := d.processLocked(ctx)
 
+	// These results need no commit, so a new process must not wait for one to receive more.
 	switch d.job.Status().Cause {
 	case policy.CauseIgnored, policy.CauseRefused, policy.CauseRejected:
 		d.resources.WithoutStore()
@@ -56,11 +78,9 @@ func (d *delivery) process(ctx context.Context) policy.Action {
 	return action
 }
 
-// processLocked runs the message and sends its outbox while renewing its lock.
+// processLocked makes the passes and sends the outgoing messages, while it keeps the lock renewed.
 func (d *delivery) processLocked(ctx context.Context) policy.Action {
-	// By the local clock a lock may arrive nearly or fully expired. A renewal shows whether it is
-	// still valid.
-	if !d.lock.fresh() && !d.lock.renew(ctx) && d.lock.left() == 0 {
+	if d.lockExpiredOnArrival(ctx) {
 		d.job.Interrupt(ErrLockLost)
 		d.queueForSettlement()
 		return policy.Leave
@@ -73,6 +93,7 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 	defer stopRenewing()
 
 	action := d.attempt(ctx)
+
 	d.job.Release(ctx, action == policy.DeadLetter)
 	if hung := d.job.Status().Hung; hung != nil {
 		d.resources.LeaveSlotToHungCall(hung)
@@ -80,6 +101,7 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 	d.resources.ReleaseSlot()
 	d.queueForSettlement()
 
+	// Outside a session, a failed send is left to the relay.
 	err := d.job.Send(ctx)
 	if d.c.sessions != nil && !d.awaitOutbox(ctx, err) {
 		return policy.Leave
@@ -87,41 +109,46 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 	return action
 }
 
-// attempt makes passes until this delivery is over, and returns how to settle it.
+// attempt alternates pass and decide until the decision is a settlement, and returns that.
+//
+// It is the outermost retry loop. It repeats a whole pass, with a wait in between. The policy
+// bounds it: by Retry.Attempts if the message fails, and by the hold time if the message waits
+// through no fault of its own. Package policy names the waits that last longer, such as a
+// downstream outage. A lost lock ends them all, and so does the end of the drain.
+//
+// The next loop inwards, in the transaction's pass, repeats runs at once and keeps its slot. It
+// cannot back off instead, because only the consumer knows the lock, the deliveries left and the
+// expiry, and can weigh a wait against abandoning or deferring the message.
 func (d *delivery) attempt(ctx context.Context) policy.Action {
-	d.awaitCrashIsolation(ctx)
-	due := d.admit(ctx)
+	d.awaitCrashIsolation(ctx) // only if an earlier delivery may have killed the process
+
+	// A message that admission refuses, or whose wait is cut short, goes straight to decide.
+	passDue := d.admit(ctx)
 	for passes := 1; ; passes++ {
-		runs := d.job.Status().Runs
-		if due {
+		runsBefore := d.job.Status().Runs
+		if passDue {
 			d.pass(ctx)
 		}
-		s := d.job.Status()
-		d.crashes.passed(ctx, s.Cause, s.Runs > runs)
 
-		switch plan := d.decide(passes); plan.Action {
-		case policy.Hold:
-			d.leaveIsolationBeforeWait()
-			due = d.hold(ctx, plan.Wait)
-		case policy.Retry, policy.Delay:
-			d.leaveIsolationBeforeWait()
-			due = d.wait(ctx, plan.Action)
-		case policy.Expire:
+		s := d.job.Status()
+		d.crashes.passed(ctx, s.Cause, s.Runs > runsBefore) // only in a session that counts crashes
+
+		plan := d.decide(passes)
+		switch plan.Action {
+		case policy.Retry, policy.Hold, policy.Delay:
+			passDue = d.waitAsPlanned(ctx, plan)
+		case policy.Expire: // Service Bus would discard the message instead of delivering it again
 			d.job.Interrupt(d.expired())
 			return policy.DeadLetter
-		default:
+		default: // Complete, DeadLetter, Abandon, Defer or Leave
 			return plan.Action
-		}
-
-		if err := context.Cause(ctx); err != nil && !due {
-			d.job.Interrupt(err)
 		}
 	}
 }
 
-// pass makes one pass in a slot.
+// pass takes a slot, and has the engine run the handler and commit. The job keeps the result.
 func (d *delivery) pass(ctx context.Context) {
-	if d.shouldDeferWithoutRunning() {
+	if d.shouldDeferWithoutRunning() { // only with deferral, during a downstream outage
 		d.job.Interrupt(&Denial{Cause: policy.CauseHandlerOutage, Err: errDeferredWithoutRunning})
 		d.recordPass(d.job.Status())
 		return
@@ -132,18 +159,17 @@ func (d *delivery) pass(ctx context.Context) {
 		return
 	}
 
-	if d.recheck {
-		d.job.Recheck()
-	}
-	d.recheck = d.c.sessions != nil // the session may change hands before the next pass
-
+	d.recheckInSession()
 	d.faultUnclear = false
-	d.job.Pass(ctx, d)
+
+	d.job.Pass(ctx, d) // the transaction of package worker, with d as its [Gate]
+
 	d.recordPass(d.job.Status())
 	d.releaseSlot()
 }
 
-// plan returns the next step for the message, and records its due time in the note.
+// decide asks the policy for the next step after a pass: a settlement, or a wait. It records the
+// end of that wait in the retry note.
 func (d *delivery) decide(passes int) policy.Plan {
 	c, m, s := d.c, d.message, d.job.Status()
 	f := policy.Facts{
@@ -176,19 +202,20 @@ func (d *delivery) decide(passes int) policy.Plan {
 	return plan
 }
 
-// settle carries out the action and ends the delivery.
+// settle completes, dead-letters, abandons or defers the message, and ends the delivery. For Leave
+// it sends nothing, and Service Bus delivers the message again once its lock has expired.
 func (d *delivery) settle(ctx context.Context, action policy.Action) Settlement {
 	ctx = context.WithoutCancel(ctx) // shutdown must not interrupt a settlement
 
 	s := Unconfirmed
 	switch action {
-	case policy.Complete:
+	case policy.Complete: // committed, by this delivery or an earlier one, or ignored
 		s = d.lock.settle(ctx, d.original, action, Note{})
-	case policy.Abandon, policy.Defer:
+	case policy.DeadLetter: // a conflict, for example; the note tells an operator why
+		s = d.lock.settle(ctx, d.original, action, d.job.DeadLetterNote())
+	case policy.Abandon, policy.Defer: // the retry note goes with it to the next delivery
 		d.note.Delivery = d.message.DeliveryCount
 		s = d.lock.settle(ctx, d.original, action, Note{Properties: retryProperties(d.note)})
-	case policy.DeadLetter:
-		s = d.lock.settle(ctx, d.original, action, d.job.DeadLetterNote())
 	}
 
 	d.job.End(Ending{
@@ -198,6 +225,7 @@ func (d *delivery) settle(ctx context.Context, action policy.Action) Settlement 
 		Due:        d.note.Due,
 		InFlight:   d.c.flow.InFlight(),
 	})
+
 	d.reschedule(action, s)
 	d.leaveIsolation()
 	d.resources.Close()
@@ -213,25 +241,33 @@ type delivery struct {
 	sequence int64 // 0 if the broker did not set one
 	received time.Time
 	lockedAt time.Time // when the message or its session was locked
-	expires  time.Time // see [policy.Facts.Expires]; a peek does not show the entity's time to live
+	// expires is [policy.Facts.Expires]. It is kept because a peeked copy of the message does not
+	// show the entity's time to live.
+	expires time.Time
 
-	lock           lock
-	crashes        *crashCounter // nil unless crashes are counted
-	resources      *flow.Resources
-	job            Job
-	isolationPlace chan struct{} // in the [lineup], or nil
+	lock      lock
+	resources *flow.Resources // its link credit and its slot
+	job       Job             // the engine's side of this delivery
+	runBegan  time.Time       // when the latest handler run began
+	// endRun ends [breaker.Breaker.Running]. It is nil unless the handler is running.
+	endRun func()
 
-	kind         string // the route before any run, or else the subject: see [waitlist.List.LikelyToFail]
-	note         waitlist.Note
-	heldSince    time.Time // see [policy.Facts.HeldSince]
-	began        time.Time // when the latest handler run began
-	probe        bool      // the message is probing a downstream outage
-	dropped      bool      // see [delivery.dropBody]
-	ran          func()    // ends [breaker.Breaker.Running]; nil outside the handler step
-	faultUnclear bool      // see [policy.Facts.FaultUnclear]
-	recheck      bool      // see [Job.Recheck]
-	delayed      bool      // the delay before the next delivery has passed
-	warned       bool      // see [delivery.warnOfRestarts]
+	// These are for retries.
+	note         waitlist.Note // the retry note
+	kind         string        // the route, or else the subject; see [waitlist.List.LikelyToFail]
+	heldSince    time.Time     // see [policy.Facts.HeldSince]
+	probe        bool          // the message is probing a downstream outage
+	bodyDropped  bool          // see [delivery.dropBody]
+	faultUnclear bool          // see [policy.Facts.FaultUnclear]
+	delayed      bool          // the delay before the next delivery has passed
+	warned       bool          // see [delivery.warnOfRestarts]
+
+	// isolationPlace is nil unless the message is in [crashIsolation].
+	isolationPlace chan struct{}
+
+	// These are for sessions.
+	crashes *crashCounter // nil unless crashes are counted
+	recheck bool          // see [Job.Recheck]
 }
 
 // newDelivery puts a message in flight.
@@ -249,7 +285,17 @@ func (c *Consumer) newDelivery(m *azservicebus.ReceivedMessage, l lock, resource
 	return d
 }
 
-// admit reports whether the message is fit for a pass.
+// lockExpiredOnArrival reports whether the lock was lost before the work could begin. By the local
+// clock a lock may arrive nearly or fully expired, so it tries a renewal to find out.
+func (d *delivery) lockExpiredOnArrival(ctx context.Context) bool {
+	if d.lock.fresh() || d.lock.renew(ctx) {
+		return false
+	}
+	return d.lock.left() == 0
+}
+
+// admit has the engine derive the message's key and content. It returns false if the message
+// already has a result, such as a refusal, and so needs no pass.
 func (d *delivery) admit(ctx context.Context) bool {
 	if err := d.crashes.begin(ctx); err != nil {
 		d.job.Interrupt(err)
@@ -267,28 +313,30 @@ func (d *delivery) admit(ctx context.Context) bool {
 	return s.Cause == policy.CauseNone
 }
 
-// queueForSettlement waits until another message may be settled. Sessions have a separate limit,
-// and at shutdown all parked messages are abandoned concurrently.
+// queueForSettlement waits until the limit on concurrent settlements has room for this message.
 func (d *delivery) queueForSettlement() {
-	if d.c.sessions != nil || d.resources.Parked() && d.c.stopping() {
-		return
+	// A session has its own limit, and at shutdown all parked messages are abandoned at once.
+	parkedAtShutdown := d.resources.Parked() && d.c.stopping()
+	if d.c.sessions == nil && !parkedAtShutdown {
+		d.resources.BeginSettlement()
 	}
-	d.resources.BeginSettlement()
 }
 
-// recalled reports whether the message was deferred and received by its sequence number.
+// wasDeferred reports whether the message was deferred, and so received by its sequence number.
 func (d *delivery) wasDeferred() bool { return d.message.State == azservicebus.MessageStateDeferred }
 
-// spare reports whether the message has at least two more deliveries.
+// twoDeliveriesLeft is [policy.Config.TwoDeliveriesLeft] for this message.
 func (d *delivery) twoDeliveriesLeft() bool {
 	return d.c.config.Policy.TwoDeliveriesLeft(d.message.DeliveryCount)
 }
 
-// fragile reports whether returning the message to the queue might end it for good.
+// unsafeToReturn reports whether the message might never be delivered again if it were returned,
+// because it is nearly out of deliveries or about to expire.
 func (d *delivery) unsafeToReturn() bool {
 	return !d.twoDeliveriesLeft() || policy.UsableTTL(d.expires, time.Now()) <= 0
 }
 
+// waiter returns the message as the wait list records it.
 func (d *delivery) waiter() waitlist.Message { return waiterOf(d.message, d.note) }
 
 // SequenceOf returns the sequence number of m, or 0 if the broker did not set one.

@@ -32,8 +32,9 @@ func expiresAt(m *azservicebus.ReceivedMessage) time.Time {
 	return time.Time{}
 }
 
-// expired explains the dead letter of a message that the broker would have discarded. Its reason is
-// the broker's, because the failure has not had all its retries, and a late write may still land.
+// expired explains the dead letter of a message that Service Bus would otherwise have discarded. It
+// uses Service Bus's own reason for an expiry, and not that of the last failure, because the
+// message has not had all its retries and a late write may still commit it.
 func (d *delivery) expired() *Denial {
 	s := d.job.Status()
 	detail := "The message's time to live was too short for another delivery. Reprocess it if it is still wanted. " +

@@ -13,16 +13,25 @@ import (
 // gatherTime is how long a message waits for the others that were locked together with it.
 const gatherTime = time.Second
 
-// A lineup separates a message that kills the process from the messages that were in flight with
-// it. Their locks expire together, so they would all return, and die together, until Service Bus
-// dead-letters every one.
+// crashIsolation separates a message that kills the process, by a fatal error or an out-of-memory
+// kill, from the messages that were in flight with it. Their locks expire together, so they would
+// all return, and die together, until Service Bus dead-letters every one.
 //
-// Messages that are about to run out of deliveries in this way run one at a time, and their order
-// is reversed with each delivery. Each is thus settled before the culprit begins, in this delivery
-// or the next. It is safe for concurrent use.
+// Messages that are about to run out of deliveries in this way (see [policy.Config.MayHaveCrashed])
+// therefore run one at a time, and their order is reversed with each delivery. Each is thus settled
+// before the culprit begins, in this delivery or the next:
+//
+//  1. Messages huge and book return after a crash. They wait gatherTime for each other.
+//  2. huge runs alone, and kills the process.
+//  3. Both return, and run in the opposite order. book completes.
+//  4. huge uses up its deliveries, and Service Bus dead-letters it as MaxDeliveryCountExceeded.
+//
+// Other messages do not wait for the isolated ones. Sessions use a [crashCounter] instead. It is
+// safe for concurrent use.
 type crashIsolation struct {
 	mu sync.Mutex
-	// places holds the rank of each message under a channel that is closed when it leaves.
+	// places has a channel for each isolated message, which is closed when the message leaves. The
+	// value is its rank in the order.
 	places map[chan struct{}]int64
 }
 
@@ -57,8 +66,9 @@ func (l *crashIsolation) before(rank int64) (left chan struct{}) {
 	return left
 }
 
-// awaitCrashIsolation waits for the message's place in the lineup, if it needs one. The wait also ends at
-// shutdown, because returning the message unprocessed would cost another delivery.
+// awaitCrashIsolation returns at once for most messages. One that may have killed the process joins
+// the [crashIsolation], and waits until those before it have left. At shutdown it runs without
+// waiting further, because returning it would cost another delivery.
 func (d *delivery) awaitCrashIsolation(ctx context.Context) {
 	c, deliveries := d.c, d.message.DeliveryCount
 	if !c.config.Policy.MayHaveCrashed(deliveries, d.note.Delivery) {
@@ -66,12 +76,13 @@ func (d *delivery) awaitCrashIsolation(ctx context.Context) {
 	}
 
 	rank := d.sequence
-	if deliveries%2 == 0 {
+	if deliveries%2 == 0 { // the order is reversed with each delivery
 		rank = -rank
 	}
 	d.isolationPlace = c.crashIsolation.join(rank)
 
-	// A worker that still doubts its store receives few messages, and parking would let in more.
+	// Until the breaker has closed, the worker limits how many messages it receives, and parking
+	// would defeat that limit.
 	if state, _ := c.breaker.Watch(); state == breaker.Closed {
 		d.resources.Park()
 	}
@@ -90,20 +101,24 @@ func (d *delivery) awaitCrashIsolation(ctx context.Context) {
 	}
 }
 
-// leaveIsolationBeforeWait leaves the lineup before a wait, unless the message still has to run and waits for
-// what the others would wait for too. They would then all run together.
+// leaveIsolationBeforeWait lets the next isolated message run while this one waits. The exception
+// is a message that has not run yet and waits for the store or for a dead worker's claim. The
+// others would wait for the same thing, and then all run together.
 func (d *delivery) leaveIsolationBeforeWait() {
 	s := d.job.Status()
-	shared := s.Cause == policy.CauseInProgress || s.Cause == policy.CauseUnavailable && !d.faultUnclear
-	if s.Runs > 0 || !shared {
+	storeOutage := s.Cause == policy.CauseUnavailable && !d.faultUnclear
+	othersWouldWaitToo := storeOutage || s.Cause == policy.CauseInProgress
+	if s.Runs > 0 || !othersWouldWaitToo {
 		d.leaveIsolation()
 	}
 }
 
-// leaveIsolation lets the next message run, if this one has a place.
+// leaveIsolation lets the next isolated message run, if this one is isolated.
 func (d *delivery) leaveIsolation() {
-	if d.isolationPlace != nil {
+	if d.isolated() {
 		d.c.crashIsolation.leave(d.isolationPlace)
 		d.isolationPlace = nil
 	}
 }
+
+func (d *delivery) isolated() bool { return d.isolationPlace != nil }

@@ -23,8 +23,26 @@ const (
 	causeUnsent = "left_unsent"
 )
 
-// wait waits under the lock until the note is due, and reports whether another pass is.
-func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
+// waitAsPlanned carries out a plan that waits within the delivery, and reports whether another pass
+// is due. None is after a Delay, which precedes an abandon, or if the wait is cut short.
+func (d *delivery) waitAsPlanned(ctx context.Context, plan policy.Plan) (passDue bool) {
+	d.leaveIsolationBeforeWait()
+
+	if plan.Action == policy.Hold {
+		passDue = d.waitForStore(ctx, plan.Wait)
+	} else {
+		passDue = d.waitParked(ctx, plan.Action)
+	}
+
+	if err := context.Cause(ctx); err != nil && !passDue {
+		d.job.Interrupt(err)
+	}
+	return passDue
+}
+
+// waitParked parks the message until its retry note is due or the wait list wakes it, and reports
+// whether another pass is due.
+func (d *delivery) waitParked(ctx context.Context, action policy.Action) bool {
 	switch {
 	case d.note.Diagnosis == waitlist.Outage:
 		d.warnOfRestarts()
@@ -39,7 +57,8 @@ func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
 
 	due := d.c.waiting.Wait(ctx, d.c.stop, d.waiter())
 	if d.note.Diagnosis == waitlist.Outage && !d.faultUnclear {
-		// Otherwise the briefest wait for the store after a long outage would end the delivery.
+		// The hold time starts again. Otherwise a long downstream outage would use it up, and the
+		// briefest wait for the store afterwards would end the delivery.
 		d.heldSince = time.Now()
 	}
 
@@ -49,7 +68,7 @@ func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
 	case action == policy.Delay:
 		d.delayed = true
 		return false
-	case !d.dropped:
+	case !d.bodyDropped:
 		return true
 	}
 
@@ -60,16 +79,18 @@ func (d *delivery) wait(ctx context.Context, action policy.Action) bool {
 	return d.admit(ctx)
 }
 
-// hold waits for the store, and reports whether another pass is due. The message keeps its credit,
-// because new messages could not be committed either.
-func (d *delivery) hold(ctx context.Context, wait time.Duration) bool {
+// waitForStore waits during a store outage, and reports whether another pass is due. The message is
+// not parked, because new messages could not be committed either. Shutdown ends the wait, unless
+// the message holds a claim whose result only this process knows.
+func (d *delivery) waitForStore(ctx context.Context, wait time.Duration) bool {
 	if d.c.stopping() && d.job.Status().Claimed {
 		return backoff.Sleep(ctx, min(wait, drain.RetryEvery))
 	}
 	return backoff.SleepUnless(ctx, d.c.stop, wait)
 }
 
-// warnOfRestarts reports, once per delivery, that a few more restarts would dead-letter the message.
+// warnOfRestarts reports, once per delivery, that a few more restarts would dead-letter the
+// message.
 func (d *delivery) warnOfRestarts() {
 	if restarts, few := d.c.config.Policy.RestartsLeft(d.message.DeliveryCount); few && !d.warned {
 		d.warned = true
@@ -77,23 +98,31 @@ func (d *delivery) warnOfRestarts() {
 	}
 }
 
-// shouldDropBody reports whether the body is too large to keep for the coming wait. Fetching it
-// again may take a redelivery, so that needs deliveries and time to spare.
+// shouldDropBody reports whether to free the body's memory during the coming wait, and peek it
+// again afterwards.
 func (d *delivery) shouldDropBody() bool {
 	c, s := d.c, d.job.Status()
-	long := time.Until(d.note.Due) > c.config.Policy.Backoff.Max || c.flow.ManyParked()
-	reloadable := c.sessions == nil && !c.deferrals.partitioned.Load() && d.twoDeliveriesLeft() &&
-		policy.UsableTTL(d.expires, d.note.Due) > 0
-	return long && reloadable && len(d.message.Body) > smallBody && !s.Claimed && s.Hung == nil
+
+	longWait := time.Until(d.note.Due) > c.config.Policy.Backoff.Max
+	worthwhile := len(d.message.Body) > smallBody && (longWait || c.flow.ManyParked())
+	inUse := s.Claimed || s.Hung != nil
+
+	// A peek may miss a message of a session or of a partitioned entity. Any peek may fail, and the
+	// message must then survive being abandoned.
+	peekable := c.sessions == nil && !c.deferrals.partitioned.Load()
+	returnable := d.twoDeliveriesLeft() && policy.UsableTTL(d.expires, d.note.Due) > 0
+
+	return worthwhile && !inUse && peekable && returnable
 }
 
-// dropBody frees the message, keeping what is needed to plan for it.
+// dropBody frees the message, and keeps only the fields that [delivery.decide] and the wait list
+// read.
 func (d *delivery) dropBody() {
 	d.job.Drop()
 	d.resources.SetBodySize(0)
 
 	m := d.message
-	d.dropped = true
+	d.bodyDropped = true
 	d.original = nil
 	d.message = &azservicebus.ReceivedMessage{
 		MessageID:     body.MessageID(m),
@@ -121,13 +150,14 @@ func (d *delivery) reloadBody(ctx context.Context) error {
 
 	m.DeliveryCount = d.message.DeliveryCount
 	d.resources.SetBodySize(len(m.Body))
-	d.dropped = false
+	d.bodyDropped = false
 	d.message = m
 	return nil
 }
 
-// awaitOutbox keeps a session waiting until the outgoing messages that failed with unsent are sent,
-// which keeps them in order. It returns false if interrupted; the redelivery then sends them.
+// awaitOutbox holds up a session until the message's outgoing messages are sent, which keeps them
+// in order. unsent is the error of the first send, or nil. It returns false if the wait is cut
+// short; the next delivery then sends them.
 func (d *delivery) awaitOutbox(ctx context.Context, unsent error) bool {
 	pause := backoff.Policy{Base: time.Second, Max: 10 * time.Second, Floor: time.Second / 2}
 	for try := 0; unsent != nil; try++ {

@@ -40,8 +40,9 @@ type Engine interface {
 // A Job is the engine's work on one delivery. One goroutine uses it at a time, and calls the
 // methods roughly in this order.
 type Job interface {
-	// Admit validates the message. It is called again after Drop. lockedAt is when the message or
-	// its session was locked, and thus when every earlier delivery had ended.
+	// Admit derives the message's key and content, or refuses it. It is called again after Drop.
+	// lockedAt is when the message or its session was locked, and thus when every earlier delivery
+	// had ended.
 	Admit(m *azservicebus.ReceivedMessage, lockedAt time.Time)
 	// Recheck says that another delivery may have committed the message, whatever its delivery
 	// count shows. The next pass finds out before it runs the handler.
@@ -56,12 +57,13 @@ type Job interface {
 
 	// Retrying reports that the message waits for another pass.
 	Retrying()
-	// DeliveriesLow reports that the message waits for an outage, and survives only so many restarts.
+	// DeliveriesLow reports that the message waits for an outage, and survives only so many
+	// restarts.
 	DeliveriesLow(restarts int)
 	// Drop forgets the message's content for a long wait. The job must not be Claimed or Hung.
 	Drop()
 
-	// Release gives up what the job holds in the store, once no pass follows.
+	// Release gives up a claim that the job still holds, once no pass follows.
 	Release(ctx context.Context, deadLettered bool)
 	// Send sends a committed message's outgoing messages. After an error it may be called again.
 	Send(ctx context.Context) error
@@ -73,12 +75,14 @@ type Job interface {
 	End(Ending)
 }
 
-// A Gate decides when a step of a pass may begin. An error means that it may not. It is a [*Denial]
-// or the cause of the context.
+// A Gate is how the consumer controls a pass from the inside. The transaction hands it each step
+// that calls the store or the handler, or that waits, and the gate applies the slots, the rate
+// limit, the circuit breaker and shutdown. An error means that the step may not begin. It is a
+// [*Denial] or the cause of the context.
 type Gate interface {
 	// Store runs step, which calls the store and returns what that revealed about its health. The
-	// blame says whether the circuit breaker, which sees all messages, attributes a failure to the
-	// store or the message.
+	// result says whether the circuit breaker, which sees all messages, attributes a failure to the
+	// store or to the message.
 	Store(ctx context.Context, step func() breaker.Report) (breaker.AtFault, error)
 	// Rerun is Store for a step that calls the handler, and so may be slow although the store is
 	// not.
@@ -89,9 +93,10 @@ type Gate interface {
 	BeforeRun(ctx context.Context)
 	// Await waits until ready receives, and lets other messages run meanwhile.
 	Await(ctx context.Context, ready <-chan struct{}) error
-	// Queue is Await for a job whose run has yet to begin. It ends once shutdown forbids the run.
+	// Queue is Await for a job whose run has yet to begin. It also ends at the Cutoff.
 	Queue(ctx context.Context, ready <-chan struct{}) error
-	// Sleep is Await for a time. It ends at shutdown, because the drain cannot shorten it.
+	// Sleep is Await for a duration. It ends as soon as shutdown begins, so that it cannot hold up
+	// the drain.
 	Sleep(ctx context.Context, d time.Duration) error
 	// Failing reports whether the job will probably fail, and so should let others go first.
 	Failing() bool
@@ -101,7 +106,7 @@ type Gate interface {
 	Cutoff() <-chan struct{}
 }
 
-// A Denial is the consumer's reason for not letting a job continue.
+// A Denial is the consumer's reason for not starting a job's next step or pass.
 type Denial struct {
 	Cause policy.Cause
 	// Reason, Detail and Err are optional, and as in worker.Result.
@@ -112,7 +117,7 @@ type Denial struct {
 
 func (d *Denial) Error() string { return "worker: step denied: " + d.Cause.String() }
 
-// A Status is what the consumer knows of a job.
+// A Status is the state of a job, as far as the consumer needs it.
 type Status struct {
 	// Cause is CauseNone until admission, a pass or an interruption has produced a result.
 	Cause  policy.Cause
@@ -126,7 +131,8 @@ type Status struct {
 	// committed and a lookup is certain to find that.
 	Applied  bool
 	Recorded bool
-	// Doubted is true if a downstream failure may be why the message's claim needs an operator.
+	// Doubted is true if the message's claim is in doubt and needs an operator, after a failure
+	// that a downstream outage may have caused.
 	Doubted bool
 	// Violation is the kind of constraint on which the pass failed, if any.
 	Violation policy.Violation
@@ -135,12 +141,13 @@ type Status struct {
 	Route string
 	// Runs counts the handler calls.
 	Runs int
-	// Decided is true if the latest run has returned effects or a rejection, whatever becomes of
-	// them.
+	// Decided is true if the latest run has returned effects, Ignore or Reject, whether or not that
+	// is then committed.
 	Decided bool
 	// NeedsClaim is true if the message is claimed before its handler runs.
 	NeedsClaim bool
-	// Claimed is true if giving up the delivery could leave the message in doubt.
+	// Claimed is true while the job holds a claim that it must not give up, because that could
+	// leave the message in doubt.
 	Claimed bool
 	// Unanswered is true while a write without a response may still commit the message.
 	Unanswered bool

@@ -14,6 +14,9 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
+// This file implements [Gate] for a delivery. The transaction calls these methods during a pass, so
+// that the consumer's limits apply to each of its steps.
+
 var errRoutePaused = errors.New("worker: the route is paused because its failures leave claims in doubt")
 
 // Handler implements [Gate]. It runs step within the rate limit, unless the route is paused or
@@ -29,7 +32,8 @@ func (d *delivery) Handler(ctx context.Context, step func()) error {
 		return interruption(ctx)
 	}
 
-	// No other receiver gets past a message whose claim is held.
+	// In a session, another receiver may have taken over and gone past this message. It cannot have
+	// if this delivery holds the message's claim.
 	if !d.job.Status().Claimed && !d.lock.keepsOrder(ctx, d.sequence, d.progress()) {
 		return cmp.Or(context.Cause(ctx), ErrLockLost)
 	}
@@ -38,11 +42,11 @@ func (d *delivery) Handler(ctx context.Context, step func()) error {
 		return interruption(ctx)
 	}
 
-	d.began = d.c.waiting.Now()
-	d.ran = d.c.breaker.Running()
+	d.runBegan = d.c.waiting.Now()
+	d.endRun = d.c.breaker.Running()
 	step()
-	d.ran()
-	d.ran = nil
+	d.endRun()
+	d.endRun = nil
 
 	d.recordRun()
 	return nil
@@ -66,7 +70,8 @@ func (d *delivery) Queue(ctx context.Context, ready <-chan struct{}) error {
 
 	select {
 	case <-ready:
-		if d.Failing() { // it may yield its turn, and its run waits for another kind of slot
+		// A message that is likely to fail may yield its turn, and slotForRun finds it a slot.
+		if d.Failing() {
 			return nil
 		}
 		return d.acquireSlot(ctx, d.Cutoff(), flow.Resumed)
@@ -82,13 +87,14 @@ func (d *delivery) BeforeRun(ctx context.Context) { d.crashes.running(ctx) }
 // Drain implements [Gate].
 func (d *delivery) Drain() *drain.Drain { return d.c.drain }
 
-// Cutoff implements [Gate]. A message gets half the drain if no claim is at stake, or if it can ill
-// afford another delivery.
+// Cutoff implements [Gate]. A run may begin in the first half of the drain. One that needs a claim
+// may not begin at all, because cutting it off would leave its calls in doubt, unless returning the
+// message is the greater risk.
 func (d *delivery) Cutoff() <-chan struct{} {
-	if d.job.Status().NeedsClaim && !d.unsafeToReturn() && d.isolationPlace == nil {
-		return d.c.drain.Begun()
+	if !d.job.Status().NeedsClaim || d.unsafeToReturn() || d.isolated() {
+		return d.c.drain.Halfway()
 	}
-	return d.c.drain.Halfway()
+	return d.c.drain.Begun()
 }
 
 // Sleep implements [Gate].
@@ -102,7 +108,8 @@ func (d *delivery) Sleep(ctx context.Context, wait time.Duration) error {
 	return d.acquireSlot(ctx, nil, flow.Resumed)
 }
 
-// releaseForWait lets other messages run and arrive while d waits within a pass.
+// releaseForWait gives up the slot for a wait within a pass, and also the link credit unless many
+// messages are parked already.
 func (d *delivery) releaseForWait(ctx context.Context) {
 	d.releaseSlot()
 	d.crashes.suspend(ctx)
@@ -126,11 +133,13 @@ func (d *delivery) Rerun(ctx context.Context, step func() breaker.Report) (break
 	})
 }
 
-// withPermit runs step once the circuit breaker permits it and the lock is long enough.
+// withPermit runs step once the circuit breaker permits it and the lock will outlast it. It reports
+// the step's result to the breaker, and returns the breaker's view of who caused a failure.
 func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) breaker.Report) (breaker.AtFault, error) {
-	if d.ran != nil { // a slow claim is not a slow handler
-		d.ran()
-		defer func() { d.ran = d.c.breaker.Running() }()
+	// A store call within the handler step, such as for the claim, must not count as a slow run.
+	if d.endRun != nil {
+		d.endRun()
+		defer func() { d.endRun = d.c.breaker.Running() }()
 	}
 
 	permit, err := d.permit(ctx)
@@ -151,7 +160,7 @@ func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) bre
 	switch {
 	case atFault != breaker.Either:
 		return atFault, nil
-	case d.note.FailedTooLong(): // on a quiet queue, no other message may ever decide it
+	case d.note.FailedTooLong(): // on a quiet queue, no other message may ever show that writes work
 		return breaker.Message, nil
 	}
 
@@ -159,8 +168,8 @@ func (d *delivery) withPermit(ctx context.Context, step func(breaker.Permit) bre
 	return breaker.Store, nil // the job must not end as the message's fault
 }
 
-// permit waits for the circuit breaker without a slot. If the message can safely be abandoned, it
-// waits no longer than it may be held.
+// permit waits for the circuit breaker, without a slot. If the message can safely be abandoned, it
+// waits no longer than its hold time.
 func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 	c := d.c
 	if p, ok := c.breaker.TryAcquire(d.sequence); ok {
@@ -170,8 +179,12 @@ func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 	d.releaseSlot()
 	d.crashes.suspend(ctx)
 
+	// Nothing is received until the outage ends, and the message must not expire meanwhile.
+	outlivesOutage := policy.UsableTTL(d.expires, time.Now()) == policy.MaxHold
+	mayAbandon := d.twoDeliveriesLeft() && outlivesOutage && !d.job.Status().Claimed
+
 	wait := ctx
-	if d.twoDeliveriesLeft() && !d.job.Status().Claimed && policy.UsableTTL(d.expires, time.Now()) == policy.MaxHold {
+	if mayAbandon {
 		var cancel context.CancelFunc
 		wait, cancel = context.WithDeadline(ctx, d.heldSince.Add(c.config.Policy.HoldLimit(d.message.DeliveryCount)))
 		defer cancel()
@@ -183,7 +196,9 @@ func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 		return p, nil
 	case ctx.Err() != nil:
 		return p, interruption(ctx)
-	case d.job.Status().Claimed: // shutdown has ended the probes, and must not strand a call's result
+	case d.job.Status().Claimed:
+		// Shutdown has stopped the probes, so the breaker will not close. Only this process knows
+		// the results of the claim's calls, so it tries the store anyway.
 		return breaker.UncountedPermit(d.sequence), nil
 	}
 	return p, &Denial{Cause: policy.CauseUnavailable, Err: err}

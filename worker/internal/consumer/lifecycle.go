@@ -22,7 +22,7 @@ const (
 	finalCloseTimeout = 3 * time.Second
 )
 
-// Run consumes until ctx ends or the engine reports a conflict, and then drains. It may be called
+// Run consumes until ctx ends or [Engine.Watch] returns an error, and then drains. It may be called
 // only once.
 func (c *Consumer) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
@@ -53,11 +53,11 @@ func (c *Consumer) Run(ctx context.Context) error {
 
 	loops.Go(func() { c.engine.Relay(ctx) })
 
-	conflict := c.engine.Watch(ctx) // blocks until shutdown
+	err := c.engine.Watch(ctx) // blocks until shutdown
 	stop()
 
 	c.shutdown(&loops, forceStop)
-	return conflict
+	return err
 }
 
 // shutdown drains the consumer and closes its connections. forceStop cancels the messages in
@@ -71,8 +71,8 @@ func (c *Consumer) shutdown(loops *sync.WaitGroup, forceStop context.CancelCause
 	stopLoops(loops)
 
 	// 2. Drain in-flight messages, renewing their locks, and store the claims that an outage has
-	// left. Waiting messages are abandoned only now: with credit outstanding they would come straight
-	// back, using up a delivery each time.
+	// left. Waiting messages are abandoned only now: with credit outstanding they would come
+	// straight back, using up a delivery each time.
 	c.starting.Lock()
 	c.drain.Begin(c.config.DrainTimeout)
 	c.starting.Unlock()

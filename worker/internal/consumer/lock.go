@@ -28,8 +28,9 @@ type lock interface {
 	fresh() bool
 }
 
-// keepLocked renews l until stop is called, and calls lost if the lock is lost. Most
-// messages finish before their first renewal, so the goroutine starts only when that is due.
+// keepLocked renews l until stop is called, and calls lost if the lock is lost. Renewals are due
+// halfway to expiry, and count towards the namespace's throttling. Most messages finish before
+// their first renewal, so the goroutine starts only when that is due.
 func keepLocked(ctx context.Context, l lock, running *sync.WaitGroup, lost context.CancelCauseFunc) (stop func()) {
 	// Renewal outlives a forced stop, because only a locked message can be abandoned.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))

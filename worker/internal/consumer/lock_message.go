@@ -18,7 +18,7 @@ const (
 	// firstSettleTimeout limits an attempt that has to connect first. It is generous, because
 	// cancelling would restart the connection setup.
 	firstSettleTimeout = 15 * time.Second
-	// maxSettleTries limits the attempts by lock token, so a permanent rejection cannot loop. A
+	// maxSettleTries limits the attempts by lock token, so a permanent failure cannot loop. A
 	// completion is retried until the lock expires, so a briefly busy broker does not cause a
 	// committed message to be redelivered.
 	maxSettleTries = 5
@@ -32,7 +32,7 @@ type messageLock struct {
 	c        *Consumer
 	token    [16]byte
 	received time.Time
-	// link is the link that delivered the message. If it is nil, only the token can settle.
+	// link is the link that delivered the message. If it is nil, only the lock token can settle.
 	link *receiver.Link
 }
 
@@ -86,10 +86,12 @@ func (l *messageLock) renew(ctx context.Context) bool {
 // keepsOrder is always true, because messages outside a session have no order.
 func (*messageLock) keepsOrder(context.Context, int64, policy.Progress) bool { return true }
 
-// settle works in two phases. It first tries once with the original message object on its original
-// link. If that fails, the link is retired or m is nil, it uses a fresh object with only the token
-// on the current link: the client cannot settle the original object again. It is limited by the
-// lock and continues during a drain.
+// settle makes the broker call for an action, and repeats it if it fails. It gives up when the lock
+// expires, and continues during a drain.
+//
+// It first tries once with the original message object on the link that delivered it, which nearly
+// always succeeds. If that fails, the link is retired or m is nil, it settles by lock token on the
+// current link, because the client cannot settle the original object again.
 func (l *messageLock) settle(
 	ctx context.Context,
 	m *azservicebus.ReceivedMessage,
@@ -119,8 +121,8 @@ func (l *messageLock) settle(
 	return l.settleByToken(ctx, action, note, ambiguous)
 }
 
-// settleByToken is the second phase. ambiguous is true if the first may have taken effect. A lost
-// lock then proves nothing, because a settled message has no lock either.
+// settleByToken settles over the management link. ambiguous is true if an earlier try may have
+// taken effect. A lost lock then proves nothing, because a settled message has no lock either.
 func (l *messageLock) settleByToken(ctx context.Context, action policy.Action, note Note, ambiguous bool) Settlement {
 	pause := backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * time.Second}
 

@@ -24,7 +24,8 @@ type sessionLock struct {
 	c    *Consumer
 	link *receiver.Link
 	mark *sessionMark
-	// calling holds a token until the SDK returns, which may be after its caller has given up.
+	// calling is a mutex whose wait can be cancelled. It is held until the SDK returns, which may
+	// be after its caller has given up.
 	calling chan struct{}
 }
 
@@ -73,8 +74,7 @@ func (l *sessionLock) renew(ctx context.Context) bool {
 	return err == nil
 }
 
-// awaitCall takes the calling token. It waits no longer than a call that respects its timeout
-// takes.
+// awaitCall locks calling. It waits no longer than a call that respects its timeout takes.
 func (l *sessionLock) awaitCall(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, receiver.AttemptTimeout+supervise.Grace)
 	defer cancel()
@@ -87,9 +87,10 @@ func (l *sessionLock) awaitCall(ctx context.Context) bool {
 	}
 }
 
-// keepsOrder checks that a message which may have been overtaken is still in the session. A renewal
-// proves less: after a dropped connection the SDK locks the session again, whoever had it in
-// between.
+// keepsOrder checks by a peek that a message which may have been overtaken is still in the session.
+// Suppose that replica A loses its connection, and B accepts the session, completes the message and
+// closes the session. A's SDK then locks the session again, so a renewal would succeed although the
+// message is gone.
 func (l *sessionLock) keepsOrder(ctx context.Context, sequence int64, p policy.Progress) bool {
 	if !p.MayBeOvertaken() {
 		return true
@@ -102,8 +103,7 @@ func (l *sessionLock) keepsOrder(ctx context.Context, sequence int64, p policy.P
 	return withSequence(found, sequence) != nil
 }
 
-// peek takes the calling token, because the SDK also writes the expiry when it locks the session
-// again.
+// peek holds calling, because the SDK also writes the expiry when it locks the session again.
 func (l *sessionLock) peek(ctx context.Context, sequence int64) ([]*azservicebus.ReceivedMessage, error) {
 	if !l.awaitCall(ctx) {
 		return nil, supervise.ErrStuck

@@ -33,11 +33,12 @@ func waiterOf(m *azservicebus.ReceivedMessage, note waitlist.Note) waitlist.Mess
 	return waitlist.Message{Note: note, ID: body.MessageID(m), Deliveries: m.DeliveryCount}
 }
 
-// recordRun tells the wait list if a run got past the dependency that its message waited for. The
-// rest of the pass says nothing about that, and may take a minute.
+// recordRun tells the wait list that a dependency has recovered, if the message was waiting for it
+// and its handler has now returned effects, Ignore or Reject. It does not wait for the rest of the
+// pass, which says nothing about the dependency and may take a minute.
 func (d *delivery) recordRun() {
 	if d.note.Dependency != "" && d.job.Status().Decided {
-		d.c.waiting.Succeeded(waitlist.Scope{Dependency: d.note.Dependency}, d.began)
+		d.c.waiting.Succeeded(waitlist.Scope{Dependency: d.note.Dependency}, d.runBegan)
 	}
 }
 
@@ -47,8 +48,8 @@ func (d *delivery) recordPass(s Status) {
 	waiting := d.c.waiting
 	switch {
 	case s.Applied:
-		waiting.Succeeded(waitlist.Scope{Route: s.Route}, d.began)
-		waiting.KindCommitted(d.kind, d.began)
+		waiting.Succeeded(waitlist.Scope{Route: s.Route}, d.runBegan)
+		waiting.KindCommitted(d.kind, d.runBegan)
 	case s.Doubted:
 		waiting.Doubted(s.Route, textfmt.ErrorText(s.Err))
 	case !s.Cause.Ended():
@@ -56,15 +57,18 @@ func (d *delivery) recordPass(s Status) {
 	}
 }
 
-// recordFailure updates the retry note of d.
+// recordFailure records a failed pass in the retry note, and has the wait list diagnose whether the
+// message or an outage caused it.
 func (d *delivery) recordFailure(s Status) {
 	n := &d.note
-	if n.Diagnosis != "" && (s.Cause == policy.CauseStopped || s.Cause == policy.CauseUnavailable) {
-		return // an interruption does not change what is known about the handler's failure
+	interrupted := s.Cause == policy.CauseStopped || s.Cause == policy.CauseUnavailable
+	if interrupted && n.Diagnosis != "" {
+		return // that says nothing new about the handler's earlier failure
 	}
 
 	n.LastFailure = d.c.waiting.Now()
-	if s.Violation.RulesOutOutage() && (n.Diagnosis != "" || n.Cause != s.Cause.String()) {
+	failedOtherwiseBefore := n.Diagnosis != "" || n.Cause != s.Cause.String()
+	if s.Violation.RulesOutOutage() && failedOtherwiseBefore {
 		n.FirstFailure = n.LastFailure // an earlier outage must not use up the time for a violation
 	}
 	n.FirstFailure = cmp.Or(n.FirstFailure, n.LastFailure)
@@ -81,7 +85,8 @@ func (d *delivery) recordFailure(s Status) {
 		n.Dependency = s.Dependency
 		n.Diagnosis = waitlist.Outage
 	case n.Dependency != "", n.Diagnosis == "":
-		// Commits during another kind of failure are no evidence about this one.
+		// The message now fails with a plain error, and did not before. Only commits from here on
+		// can show that it is poison.
 		n.FirstFailure = n.LastFailure
 		n.Dependency = ""
 		n.Diagnosis = waitlist.Undecided
@@ -92,6 +97,6 @@ func (d *delivery) recordFailure(s Status) {
 
 	n.Diagnosis, d.probe = d.c.waiting.Failed(*n)
 	if s.Cause.MayBeDownstream() && n.Diagnosis != waitlist.Poison {
-		d.c.waiting.KindFailed(d.kind, *n, cmp.Or(d.began, n.LastFailure))
+		d.c.waiting.KindFailed(d.kind, *n, cmp.Or(d.runBegan, n.LastFailure))
 	}
 }

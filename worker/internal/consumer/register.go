@@ -6,8 +6,9 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
-// register has the engine record the consumer, and reports whether messages may be received. Call
-// it when the broker has confirmed the source, and before health says so.
+// register has the engine record the consumer in the manifest, and reports whether messages may be
+// received. Call it once the broker has shown that the source exists, and before health reports the
+// broker as ready.
 //
 // Any earlier, a mistyped topic would leave a manifest that reserves its subscription's name, and
 // the corrected deployment could not start.

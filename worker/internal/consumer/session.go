@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxSessionTime is how long a busy session is kept before others get a turn.
+	// maxSessionTime is how long a busy session is kept before it gives way to others.
 	maxSessionTime = time.Minute
 	// maxAhead bounds the messages that a session receives in one call, and its pending
 	// completions. maxAheadBytes bounds a batch by the size of the previous message.
@@ -29,12 +29,39 @@ const (
 )
 
 // A session processes the messages of one accepted session. They run and commit strictly in order,
-// while receiving runs ahead and completion runs behind.
+// but two things overlap with that. Up to maxAhead messages are received ahead. And after a quick
+// commit, the next message starts while the previous one is being completed.
 //
 // Whenever the order is in doubt the session is closed, which returns its unsettled messages in
-// order without spending a delivery. That includes a receive call that is not filled: it leaves
-// link credit, and the SDK releases messages that arrive between calls, so a later message could
-// overtake them.
+// order without spending a delivery. They are processed when it is next accepted. That happens
+// after a settlement that is not confirmed, and when a store outage begins. It also happens after a
+// receive call that is not filled: that leaves link credit, and the SDK releases messages that
+// arrive between calls, so a later message could overtake them.
+//
+// # When a session changes hands
+//
+// Neither closing a session nor losing its connection counts a delivery, so a committed message can
+// come back looking new:
+//
+//  1. Replica A commits the message "placed", and loses its connection before it has completed it.
+//  2. Replica B accepts the session and receives "placed", which looks like a first delivery.
+//  3. B looks up "placed", finds its inbox record, and completes it without running the handler.
+//  4. B looks up "paid", finds nothing, and runs the handler.
+//
+// A may also still be working, without knowing that it has lost the session. Four checks cover both
+// cases, and [policy.Progress] has their conditions:
+//
+//   - Once a session is accepted, its messages are looked up until one is not committed. That
+//     usually takes one lookup.
+//   - A message is looked up before each retry ([delivery.recheckInSession]).
+//   - Before a run that begins late, a peek checks that the message is still in the session
+//     ([sessionLock.keepsOrder]).
+//   - After a duplicate, a slow message or one without an inbox record, the next message waits
+//     until the completion is confirmed ([session.settle]).
+//
+// A message that is committed WithoutRecord can therefore reach its handler again, but only before
+// the next message has run. Unless it has a version, the engine stores a record for its sequence
+// number, which keeps a delayed write from landing after the next message's.
 type session struct {
 	c          *Consumer
 	connection *sessionConnection
@@ -50,7 +77,7 @@ type session struct {
 	caughtUp bool
 
 	completions sync.WaitGroup
-	pending     chan struct{} // one token per completion in flight
+	pending     chan struct{} // holds a value for each completion in flight
 	unconfirmed atomic.Bool   // a completion failed
 }
 
@@ -88,7 +115,7 @@ func (s *session) close() {
 	s.connection.release()
 }
 
-// run processes messages until the session is empty, has had its turn, or meets a failure.
+// run processes messages until the session is empty, has lasted maxSessionTime, or meets a failure.
 func (s *session) run(ctx, work context.Context) {
 	ctx, end := s.c.untilBreakerOpens(ctx)
 	defer end()
@@ -101,7 +128,8 @@ func (s *session) run(ctx, work context.Context) {
 		s.buffer = s.receive(ctx, n, timeout)
 		filled := len(s.buffer) == n
 		if filled {
-			batching.received(s.buffer, time.Since(asked), s.c.config.Policy.TwoDeliveriesLeft(s.buffer[n-1].DeliveryCount))
+			twoDeliveriesLeft := s.c.config.Policy.TwoDeliveriesLeft(s.buffer[n-1].DeliveryCount)
+			batching.received(s.buffer, time.Since(asked), twoDeliveriesLeft)
 		}
 
 		for len(s.buffer) > 0 {
@@ -119,16 +147,17 @@ func (s *session) run(ctx, work context.Context) {
 	}
 }
 
-// A sessionBatching chooses how many messages a session asks for and how long it waits for them.
+// sessionBatching chooses how many messages a session asks for, and how long it waits for them.
 type sessionBatching struct {
 	messages  int
 	roundTrip time.Duration // of the first receive call
-	streaming bool          // the latest follow-up call did not have to wait for a sender
+	streaming bool          // the messages of the latest call were already in the session
 	batch     int
 }
 
-// next returns the size and timeout of the next receive call. A session has no end marker, so if
-// other sessions may be waiting, a silence of a few round trips counts as its end.
+// next returns the size and timeout of the next receive call. A session has no end marker, so a
+// silence counts as its end. That is the idle time, or only a few round trips if contended is true,
+// which means that other sessions may be waiting.
 func (p *sessionBatching) next(idle time.Duration, contended bool) (n int, timeout time.Duration) {
 	switch {
 	case p.messages == 0:
@@ -144,6 +173,7 @@ func (p *sessionBatching) next(idle time.Duration, contended bool) (n int, timeo
 // prompt is the time within which a message arrives if it is already in the session.
 func (p *sessionBatching) prompt() time.Duration { return 2 * (p.roundTrip + time.Millisecond) }
 
+// received records a receive call that was filled.
 func (p *sessionBatching) received(batch []*azservicebus.ReceivedMessage, took time.Duration, twoDeliveriesLeft bool) {
 	if p.messages == 0 {
 		p.roundTrip = took
@@ -163,7 +193,8 @@ func (p *sessionBatching) received(batch []*azservicebus.ReceivedMessage, took t
 // receive returns up to n messages, or none if the session is idle or lost.
 func (s *session) receive(ctx context.Context, n int, timeout time.Duration) []*azservicebus.ReceivedMessage {
 	c := s.c
-	if !s.lock.covers(c.config.LockDuration) && !s.lock.renew(ctx) || ctx.Err() != nil {
+	locked := s.lock.covers(c.config.LockDuration) || s.lock.renew(ctx)
+	if !locked || ctx.Err() != nil {
 		return nil
 	}
 
@@ -185,8 +216,8 @@ func (s *session) receive(ctx context.Context, n int, timeout time.Duration) []*
 			Err:    err,
 		})
 
-		// Closing the session would not count a delivery, and the message would never be
-		// dead-lettered. An expired lock does count.
+		// Wait for the lock to expire, which counts a delivery. Closing the session would not, and
+		// the message that made the SDK panic would never be dead-lettered.
 		unpark := s.park()
 		defer unpark()
 		backoff.Sleep(ctx, s.lock.left()+time.Second)
@@ -218,9 +249,11 @@ func (s *session) handle(ctx, work context.Context, m *azservicebus.ReceivedMess
 	d.crashes = s.mark.crashCounter(d.sequence)
 	d.recheck = !s.caughtUp
 	d.lockedAt = s.accepted
-	removed := s.settle(work, d, d.process(work))
 
-	// A marked session is examined when it is next accepted.
+	action := d.process(work)
+	removed := s.settle(work, d, action)
+
+	// A session with a mark ends here, and the next accept finds out whether it is stopped.
 	return removed && !supervise.Closed(s.yielded) && s.lock.left() > 0 && s.mark.marked() == 0
 }
 
@@ -241,6 +274,15 @@ func (s *session) settle(ctx context.Context, d *delivery, action policy.Action)
 	}
 
 	return d.settle(ctx, action) == Confirmed && action != policy.Abandon
+}
+
+// recheckInSession has the coming pass look the message up, if another receiver of its session may
+// have committed it. It does nothing outside a session.
+func (d *delivery) recheckInSession() {
+	if d.recheck {
+		d.job.Recheck()
+	}
+	d.recheck = d.c.sessions != nil // the session may change hands before the next pass
 }
 
 func (d *delivery) progress() policy.Progress {

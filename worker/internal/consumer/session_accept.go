@@ -42,7 +42,9 @@ func (c *sessionConnection) release() {
 	}
 }
 
-// An acceptLoop accepts a session, and the next one as soon as that ends or starts to wait.
+// An acceptLoop accepts a session, and the next one as soon as that ends or starts to wait. There
+// is one for each slot. It needs a link credit to accept, so no session is accepted during a store
+// outage.
 type acceptLoop struct {
 	c          *Consumer
 	connection *sessionConnection

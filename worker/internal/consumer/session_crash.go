@@ -12,24 +12,35 @@ import (
 // exclusive is the capacity of sessions.isolation, and the weight of a message that runs alone.
 const exclusive = math.MaxInt32
 
-// A crashCounter counts the work on one message as a crash in the session state, until the work
-// ends or waits. Service Bus counts no delivery when a session's connection drops, so a message
-// that kills the process would otherwise be redelivered forever. A nil counter counts nothing.
+// A crashCounter counts how often the process has died while working on one message of a session.
+// Service Bus counts no delivery when a session's connection drops, so a message that kills the
+// process would otherwise be redelivered forever. A nil counter counts nothing.
 //
-// A crash implicates every message in flight. Each of them then runs alone, so only the culprit's
-// count keeps rising. To rule out a deadlock, a delivery calls begin before it takes a slot, and
-// suspend before it waits for a turn or the store.
+// A dying process cannot record its crash. So the counter raises the count in the session state
+// before the message is decoded, and lowers it again when the pass ends. It does the same around
+// each wait for a retry, a turn or the store, which costs two more writes.
 //
-// An implicated message may make many passes that never reach its handler, as when it waits for the
-// claim that the dead process left. Such a pass is no evidence either way: it does not clear the
-// count, and a kill during it does not raise it.
+// A crash raises the count of every message in flight. A message with a count then runs alone, so
+// only the culprit's keeps rising. With a limit of 3:
+//
+//  1. Messages huge and book, of different sessions, are running when the process dies. Each now
+//     has one crash.
+//  2. After the restart, each runs while no other message of this consumer does. book completes.
+//  3. huge kills the process twice more, and is dead-lettered.
+//
+// A message with a count may make many passes that never reach its handler, as when it waits for
+// the claim that the dead process left. Such a pass is no evidence either way: it does not clear
+// the count, and a kill during it does not raise it.
+//
+// To rule out a deadlock with a message that runs alone, a delivery calls begin before it takes a
+// slot, and suspend before it waits for a turn or the store.
 type crashCounter struct {
 	mark        *sessionMark
 	sequence    int64
 	crashes     int       // that have happened
 	clean       markState // the state without a count
 	weight      int64     // held of sessions.isolation; 0 unless counting
-	awaitingRun bool      // it is implicated, and nothing counts until its handler or reconciler runs
+	awaitingRun bool      // it has crashes, and no more count until its handler or reconciler runs
 }
 
 func (m *sessionMark) crashCounter(sequence int64) *crashCounter {
@@ -81,8 +92,8 @@ func (c *crashCounter) begin(ctx context.Context) error {
 	return nil
 }
 
-// admitted stops counting for an implicated message, until [crashCounter.running]. Other messages
-// are spared those two writes.
+// admitted stops counting for a message that has crashes, until [crashCounter.running]. Other
+// messages keep counting, which saves them two writes.
 func (c *crashCounter) admitted(ctx context.Context) {
 	if c != nil && c.crashes > 0 {
 		c.suspend(ctx)
@@ -90,7 +101,8 @@ func (c *crashCounter) admitted(ctx context.Context) {
 	}
 }
 
-// running resumes counting for an implicated message whose handler or reconciler is about to run.
+// running resumes counting for a message that has crashes, just before its handler or reconciler
+// runs.
 func (c *crashCounter) running(ctx context.Context) {
 	if c != nil && c.awaitingRun {
 		c.awaitingRun = false

@@ -19,11 +19,17 @@ const PropertyStopsSession = "orderworker-stops-session"
 // A sessionMark manages the session state for [SessionConfig.Stop] and [SessionConfig.MaxCrashes].
 // It is nil if both are off.
 //
-// A message is marked before it can be dead-lettered: before the worker does so, and before its
-// last two deliveries, since the broker does so if a worker dies in the last. A mark alone stops
-// nothing. The session is stopped while the marked message is in the dead-letter queue, where it
-// keeps its sequence number (https://github.com/MicrosoftDocs/azure-docs/issues/97032). A mark
-// whose message is in neither queue is cleared, so a crash at any point is safe.
+// To stop a session at a dead letter, the worker marks the message: it stores its sequence number
+// in the session state. It does so before it dead-letters the message. It also marks a message on
+// its last two deliveries, because Service Bus dead-letters it if the worker dies in the last.
+//
+// A mark alone stops nothing. Whichever replica accepts the session reads the mark, and holds the
+// session while the marked message is in the dead-letter queue, where it keeps its sequence number
+// (https://github.com/MicrosoftDocs/azure-docs/issues/97032). A mark whose message is in neither
+// queue is cleared, so a crash at any point is safe.
+//
+// Reading the mark costs one request for each accepted session. With a maximum delivery count below
+// 3, every message is on its last two deliveries, and costs several.
 type sessionMark struct {
 	c        *Consumer
 	acceptor Acceptor

@@ -34,7 +34,7 @@ type Note struct {
 	Properties  map[string]any
 }
 
-// Bare returns a minimal note, for use when the broker rejects the full one.
+// Bare returns a minimal note, for use when the full one may be too large for the broker.
 func (n Note) Bare() Note { return Note{Reason: n.Reason} }
 
 // settleTime returns the time limit for a settlement: the remaining lock time, or less after a

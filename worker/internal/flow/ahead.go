@@ -19,13 +19,26 @@ const (
 	maxAheadPause = time.Minute
 )
 
-// ahead counts the credits beyond one per slot. They keep messages in transit while the slots are
-// busy, so that a free slot does not wait for the broker.
+// ahead counts the link credits beyond one per slot. They keep messages in transit while the slots
+// are busy, so that a free slot does not wait for the broker. With runs of 10 ms and a round trip
+// of 20 ms, a slot that asked for its next message would otherwise be idle most of the time.
+//
+// It wants as many credits as the worker settles messages in aheadRoundTrips round trips, within
+// the bounds of aheadHorizon, maxAheadPerSlot and maxAheadBytes. That comes to none under light
+// load, slow handlers or a low rate limit. The circuit breaker allows none during a store outage,
+// or before the first commit of a process. A message that could not safely be returned does not
+// count (see [Resources.ExcludeFromReceiveAhead]), so nothing is received ahead from a queue with a
+// time to live of minutes, or with at most two deliveries.
 //
 // The count rises by one when a message is settled, and falls by one when a credit is returned. So
 // it never takes back a credit that the broker already has, which would cost a new connection. Only
-// a worker that settles nothing for longer than its patience loses all at once. It is safe for
-// concurrent use.
+// a worker that settles nothing for its idleLimit loses all at once.
+//
+// Messages that are already on their way stay with this worker, even if they turn out slow or the
+// store fails. Their locks are renewed, and a shutdown runs those that may still begin. Each of the
+// others loses a delivery.
+//
+// It is safe for concurrent use.
 type ahead struct {
 	slots     int
 	rateLimit float64
@@ -38,12 +51,13 @@ type ahead struct {
 	extra   int
 	watched bool        // a call of expire is scheduled
 	settled []time.Time // when the latest messages were settled, oldest first
-	// running and roundTrip are how long a message typically holds a slot and a settlement token.
+	// running and roundTrip are how long a message typically holds a slot, and takes to settle.
 	running   time.Duration
 	roundTrip time.Duration
 	// size follows the largest bodies at once, and smaller ones gradually.
 	size int64
-	// patience is how long a pause may last. paused is when the latest longer one began.
+	// idleLimit is how long the extra credits are kept without a settlement. paused is when the
+	// latest longer pause began.
 	idleLimit time.Duration
 	paused    time.Time
 }
@@ -95,8 +109,9 @@ func (a *ahead) finished(running, settling time.Duration) {
 	}
 }
 
-// watchLocked schedules expire. If the credits were needed again soon after they last expired, it
-// waits out such pauses from now on, or every burst would cost a connection.
+// watchLocked schedules expire. If the credits are needed again within maxAheadPause of the last
+// burst, it keeps them through pauses of twice that length from now on. Otherwise every burst would
+// cost a connection.
 func (a *ahead) watchLocked() {
 	a.idleLimit = aheadHorizon
 	if pause := time.Since(a.paused); pause < maxAheadPause {
@@ -115,8 +130,8 @@ func (a *ahead) wantedLocked() int {
 		a.settled = a.settled[1:]
 	}
 
-	// Every message within one cycle of a credit needs its own. While the slots suffice for that,
-	// as under light load, nothing is received ahead.
+	// A credit is busy for a run and the round trips, so each message that was settled within that
+	// time needed its own. While the slots' credits suffice, nothing is received ahead.
 	wanted := len(a.settled) - a.slots
 
 	// Slow runs that happen to end together are no sign of a high rate.
@@ -132,7 +147,7 @@ func (a *ahead) setLocked(extra int) {
 	a.settling.resize(a.slots + extra) // as many messages leave per round trip as arrive
 }
 
-// expire takes back the extra credits if a pause has outlasted the patience.
+// expire takes back the extra credits if a pause has outlasted the idleLimit.
 func (a *ahead) expire() {
 	a.mu.Lock()
 	last := a.settled[len(a.settled)-1]

@@ -12,7 +12,7 @@ import (
 // for concurrent use.
 type Credits struct {
 	used atomic.Int64
-	// wake holds one token after a change.
+	// wake holds one value after a change.
 	wake chan struct{}
 }
 
@@ -29,7 +29,7 @@ func (c *Credits) Freed() <-chan struct{} { return c.wake }
 func (c *Credits) Take() { c.used.Add(1) }
 
 // takeIf takes a credit if room returns a positive number. If more are free it wakes the next
-// waiter, because wake holds only one token.
+// waiter, because wake holds only one value.
 func (c *Credits) takeIf(room func(used int) int) bool {
 	for {
 		used := c.used.Load()

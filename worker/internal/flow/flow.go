@@ -1,7 +1,14 @@
-// Package flow decides how much work a consumer takes on. Credits limit how many messages are
-// received, slots how many run, the rate limit how often, and tokens how many are being settled.
+// Package flow decides how much work a consumer takes on. It has four limits:
 //
-// A delivery holds its share of these through its [Resources], and nothing else can change that share.
+//   - Link credits limit how many messages are received. See [Credits], and [ahead] for receiving
+//     more than there are slots.
+//   - Slots limit how many run. See [slots].
+//   - The rate limit spaces out the runs.
+//   - The settlement limit bounds how many are being settled.
+//
+// A delivery holds its share of these through its [Resources], and nothing else can change that
+// share. A message that has to wait is parked: it keeps its lock, but gives up its credit, so that
+// another is received in its place. Parked messages have limits of their own.
 package flow
 
 import (
@@ -14,8 +21,8 @@ import (
 )
 
 const (
-	// Beyond crowdedPerSlot parked deliveries per slot, or crowdedBytes of their bodies, the worker
-	// avoids parking more: short waits are deferred too, and bodies are dropped.
+	// Beyond manyParkedPerSlot parked deliveries per slot, or manyParkedBytes of their bodies, the
+	// worker avoids parking more: short waits are deferred too, and bodies are dropped.
 	manyParkedPerSlot = 32
 	manyParkedBytes   = 32 << 20
 	// maxParkedBytes bounds the bodies that cannot be dropped. Receiving pauses beyond it.
@@ -24,16 +31,16 @@ const (
 
 // Config configures a [Controller].
 type Config struct {
-	// Concurrency is the number of slots, and the least number of settlement tokens.
+	// Concurrency is the number of slots, and the least settlement limit.
 	Concurrency int
-	// ReceiveAhead allows more credits and tokens than slots while messages finish quickly.
+	// ReceiveAhead allows more credits and settlements than slots while messages finish quickly.
 	ReceiveAhead bool
 	// MaxParked is the number of parked messages and sessions at which receiving pauses.
 	MaxParked int
 	// RateLimit is the maximum number of handler runs per second, or 0.
 	RateLimit float64
-	// StoreRoom returns how many more messages the store's health allows beside those in flight. A
-	// healthy store allows ahead more than there are slots.
+	// StoreRoom returns how many more messages the store's health allows beside those in flight.
+	// ahead is the number of extra credits, which only a healthy store allows.
 	StoreRoom func(inFlight, ahead int) int
 	// WithoutStore is called once for each delivery that ends or waits without evidence about the
 	// store.
@@ -50,7 +57,7 @@ type Controller struct {
 	hung     level         // slots occupied by calls that ignored their context
 	limiter  *rate.Limiter // nil if unlimited
 	ahead    ahead
-	settling slots // one token for each message that is being settled
+	settling slots // the settlement limit, which has no priorities
 	inFlight inFlight
 	room     signal
 
@@ -94,9 +101,9 @@ func (f *Controller) roomBeside(used, ahead int) int {
 	return f.config.StoreRoom(used, ahead)
 }
 
-// MayReceiveDeferred reports whether another deferred message may be received against the given credits.
-// Messages on their last deliveries cannot be deferred again, so they leave a quarter of the
-// parking limits to new ones.
+// MayReceiveDeferred reports whether another deferred message may be received against the given
+// credits. One on its last deliveries cannot be deferred again and has to be parked, so deferred
+// messages leave a quarter of the parking limits to new ones.
 func (f *Controller) MayReceiveDeferred(c *Credits) bool {
 	messages, bytes := f.Parked()
 	return f.config.StoreRoom(c.InUse(), 0) > 0 && messages <= f.config.MaxParked*3/4 && bytes <= maxParkedBytes*3/4
@@ -126,8 +133,8 @@ func (f *Controller) Reserve(ctx context.Context) bool {
 	return false
 }
 
-// AwaitRateLimit waits until the next handler run may start. It returns false if ctx ends or stop is closed
-// first.
+// AwaitRateLimit waits until the next handler run may start. It returns false if ctx ends or stop
+// is closed first.
 func (f *Controller) AwaitRateLimit(ctx context.Context, stop <-chan struct{}) bool {
 	if f.limiter == nil {
 		return true
@@ -141,10 +148,10 @@ func (f *Controller) AwaitRateLimit(ctx context.Context, stop <-chan struct{}) b
 	return true
 }
 
-// InFlight returns the number of open tickets.
+// InFlight returns the number of deliveries whose [Resources] are not closed.
 func (f *Controller) InFlight() int { return f.inFlight.count() }
 
-// Has reports whether a sequence number has an open ticket.
+// Has reports whether a delivery with the sequence number is in flight.
 func (f *Controller) Has(sequence int64) bool { return f.inFlight.has(sequence) }
 
 // Parked returns how many messages and sessions are parked, and the size of their bodies.
@@ -155,10 +162,12 @@ func (f *Controller) Parked() (messages int, bytes int64) {
 // ManyParked reports whether so much is parked that the consumer should avoid parking more.
 func (f *Controller) ManyParked() bool {
 	messages, bytes := f.Parked()
-	return messages >= min(manyParkedPerSlot*f.config.Concurrency, (f.config.MaxParked+1)/2) || bytes >= manyParkedBytes
+	many := min(manyParkedPerSlot*f.config.Concurrency, (f.config.MaxParked+1)/2)
+	return messages >= many || bytes >= manyParkedBytes
 }
 
-// HasFailingBacklog reports whether the worker is crowded, and more suspects queue than there are slots.
+// HasFailingBacklog reports whether many messages are parked, and more new messages that are likely
+// to fail wait for a slot than there are slots.
 func (f *Controller) HasFailingBacklog() bool {
 	return f.ManyParked() && f.slots.queued(LikelyToFail) > f.config.Concurrency
 }

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A Resources is what one delivery holds: a credit from its arrival until it parks or settles, a slot
-// while it runs, and a token while it is settled. One goroutine uses it at a time.
+// Resources is one delivery's share of the limits: a link credit from its arrival until it is
+// parked or its settlement begins, a slot while it runs, and a place in the settlement limit while
+// it is settled. One goroutine uses it at a time.
 type Resources struct {
 	flow     *Controller
 	sequence int64
@@ -21,12 +22,12 @@ type Resources struct {
 
 	// measured is true if the message's timing decides how many are received ahead.
 	measured bool
-	since    time.Time     // when it got its slot or its token
+	since    time.Time     // when it got its slot, or its settlement began
 	running  time.Duration // how long it has had a slot
 }
 
-// Track returns the ticket for a message with a body of size bytes. credit releases the credit
-// against which it was received. The caller must close the ticket.
+// Track counts a message with a body of size bytes as in flight. credit releases the link credit
+// against which it was received. The caller must close the result.
 func (f *Controller) Track(sequence int64, size int, credit func()) *Resources {
 	f.inFlight.enter(sequence)
 	return &Resources{flow: f, sequence: sequence, size: int64(size), credit: credit}
@@ -42,18 +43,19 @@ func (f *Controller) TrackReceived(sequence int64, size int) *Resources {
 	return r
 }
 
-// ExcludeFromReceiveAhead records that a stop or a crash might end the message for good. No messages are received
-// ahead on its account, because they are likely to be the same.
+// ExcludeFromReceiveAhead is for a message that might never be delivered again if it were returned.
+// No messages are received ahead on its account, because they are likely to be in the same state,
+// and a stop or a crash would return them.
 func (r *Resources) ExcludeFromReceiveAhead() { r.measured = false }
 
-// AcquireSlot waits for a slot, unless the ticket has one. It returns false if ctx ends or stop is closed
-// first.
+// AcquireSlot waits for a slot, unless the delivery has one. It returns false if ctx ends or stop
+// is closed first.
 func (r *Resources) AcquireSlot(ctx context.Context, stop <-chan struct{}, p Priority) bool {
 	return r.hasSlot || r.take(ctx, stop, p, p == Resumed)
 }
 
-// AcquireSlotFirst is [Resources.AcquireSlot] for a message that others may be waiting for. It goes to the head of its
-// queue.
+// AcquireSlotFirst is [Resources.AcquireSlot] for a message that others may be waiting for. It goes
+// to the head of its queue.
 func (r *Resources) AcquireSlotFirst(ctx context.Context, stop <-chan struct{}, p Priority) bool {
 	return r.hasSlot || r.take(ctx, stop, p, true)
 }
@@ -73,7 +75,7 @@ func (r *Resources) take(ctx context.Context, stop <-chan struct{}, p Priority, 
 // Priority returns the priority with which the latest slot was acquired.
 func (r *Resources) Priority() Priority { return r.priority }
 
-// ReleaseSlot frees the slot, if the ticket has one.
+// ReleaseSlot frees the slot, if the delivery has one.
 func (r *Resources) ReleaseSlot() {
 	if r.hasSlot {
 		r.hasSlot = false
@@ -82,8 +84,8 @@ func (r *Resources) ReleaseSlot() {
 	}
 }
 
-// LeaveSlotToHungCall leaves the slot to a call that ignored its context, until returned is closed. The call
-// also takes a credit, so that no message is received for that slot.
+// LeaveSlotToHungCall keeps the slot occupied by a call that ignored its context, until returned is
+// closed. The call also takes a credit, so that no message is received for that slot.
 func (r *Resources) LeaveSlotToHungCall(returned <-chan struct{}) {
 	if !r.hasSlot {
 		return
@@ -104,7 +106,7 @@ func (r *Resources) LeaveSlotToHungCall(returned <-chan struct{}) {
 }
 
 // Park releases the credit, so the next message is received, and counts the message among those
-// that wait under a lock until the ticket is closed.
+// that wait under a lock until [Resources.Close].
 func (r *Resources) Park() {
 	if !r.parked {
 		r.parked = true
@@ -116,7 +118,7 @@ func (r *Resources) Park() {
 	r.releaseCredit()
 }
 
-// Parked reports whether the ticket has been parked.
+// Parked reports whether the message has been parked.
 func (r *Resources) Parked() bool { return r.parked }
 
 // SetBodySize records that the message now holds a body of size bytes.
@@ -137,8 +139,9 @@ func (r *Resources) WithoutStore() {
 	}
 }
 
-// BeginSettlement waits for a settlement token and then releases the credit. The next message is thus
-// received while this one is settled, but settlements cannot pile up behind a slow broker.
+// BeginSettlement waits for a place in the settlement limit, and then releases the credit. The next
+// message is thus received while this one is settled, but settlements cannot pile up behind a slow
+// broker.
 func (r *Resources) BeginSettlement() {
 	r.flow.settling.acquire(context.Background(), nil, Fresh)
 	r.settling = true

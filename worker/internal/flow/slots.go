@@ -16,20 +16,23 @@ const (
 	Resumed
 	// Retried is for a message that has waited after a failure.
 	Retried
-	// LikelyToFail is for a message that has not failed, but probably will.
+	// LikelyToFail is for a message that has not failed, but whose kind is failing in an outage. It
+	// does not queue with the retries, because it may be healthy.
 	LikelyToFail
 )
 
-// A lane is a queue for slots. Resumed messages share that of fresh ones.
+// A slotQueue holds the messages of one priority that wait for a slot. Resumed messages go to the
+// front of the queue for fresh ones.
 type slotQueue struct {
 	waiting []chan struct{}
 	running int
-	served  uint64 // the number of the latest grant to this lane
+	served  uint64 // the number of the latest grant to this queue
 }
 
-// slots limits how many messages run concurrently. New messages, retries and suspects take turns. A
-// quarter of the slots is closed to retries, and an eighth to retries and suspects together, so
-// slow failures cannot starve healthy traffic. It is safe for concurrent use.
+// slots limits how many messages run concurrently. Free slots go to the three queues in rotation.
+// Retries use at most three quarters of the slots, and at most seven eighths together with the
+// messages that are likely to fail, so slow failures cannot starve healthy traffic. It is safe for
+// concurrent use.
 type slots struct {
 	capacity int
 
@@ -76,7 +79,7 @@ func (s *slots) await(ctx context.Context, stop <-chan struct{}, p Priority, gra
 }
 
 // request takes a free slot and returns nil, or returns a channel that is closed once it has one.
-// first puts it at the head of its lane.
+// first puts it at the head of its queue.
 func (s *slots) request(p Priority, first bool) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +109,7 @@ func (s *slots) release(p Priority) {
 	s.grantLocked()
 }
 
-// queued returns how many messages wait in the lane of p.
+// queued returns how many messages wait in the queue of p.
 func (s *slots) queued(p Priority) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,7 +138,7 @@ func (s *slots) hasRoomLocked(p Priority) bool {
 	return true
 }
 
-// grantLocked gives each free slot to the lane that has gone longest without one.
+// grantLocked gives each free slot to the queue that has gone longest without one.
 func (s *slots) grantLocked() {
 	for {
 		var next *slotQueue

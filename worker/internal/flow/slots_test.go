@@ -23,9 +23,10 @@ func TestSlots_LikelyFailuresLeaveRoomForNewMessages(t *testing.T) {
 	for range 6 {
 		require.Nil(t, s.request(Retried, false))
 	}
-	require.Nil(t, s.request(LikelyToFail, false), "retries leave room for a suspect")
+	require.Nil(t, s.request(LikelyToFail, false), "retries leave room for a likely failure")
 
-	likelyFailure, another, retry := s.request(LikelyToFail, false), s.request(LikelyToFail, false), s.request(Retried, false)
+	likelyFailure, another := s.request(LikelyToFail, false), s.request(LikelyToFail, false)
+	retry := s.request(Retried, false)
 	require.False(t, supervise.Closed(likelyFailure))
 	require.Nil(t, s.request(Fresh, false))
 

@@ -26,21 +26,23 @@ type Config struct {
 	Sessions bool
 }
 
-// TwoDeliveriesLeft reports whether a message is known to have at least two more deliveries. It can then be
-// abandoned and still survive one lost delivery, as when a receiver is replaced while the message
-// is in transit.
+// TwoDeliveriesLeft reports whether a message is known to have at least two more deliveries. It can
+// then be abandoned and still survive one lost delivery, as when a receiver is replaced while the
+// message is in transit.
 func (c Config) TwoDeliveriesLeft(deliveries uint32) bool {
 	return deliveries > 0 && int64(deliveries)+1 < int64(c.MaxDeliveries)
 }
 
-// HoldLimit returns how long a message may be held in the given delivery. It starts short, so a
-// healthier replica soon gets the message, and doubles, so a long outage costs few deliveries.
+// HoldLimit returns the hold time: how long a message may wait in the given delivery through no
+// fault of its own. It starts short, so a healthier replica soon gets the message, and doubles, so
+// a long outage costs few deliveries.
 func (c Config) HoldLimit(delivery uint32) time.Duration {
 	return backoff.Policy{Base: c.HoldFor, Max: MaxHold}.Bound(int(delivery) - 1)
 }
 
-// WaitBeforeProbe returns how long a message stays deferred before it may spend the given delivery on a
-// probe. Otherwise the only waiting message would lose a delivery with every restart.
+// WaitBeforeProbe returns how long a message stays deferred before it may spend the given delivery
+// on probing an outage. Otherwise the only waiting message would lose a delivery with every
+// restart. The price is that it may notice the recovery that much later.
 func (c Config) WaitBeforeProbe(delivery uint32) time.Duration {
 	spent := max(delivery, 1) - 1
 	if !c.lowOnDeliveries(spent) {
@@ -58,18 +60,22 @@ func (c Config) RestartsLeft(delivery uint32) (n int, few bool) {
 }
 
 // MayHaveCrashed reports whether a message is on its last four deliveries, and the one before ended
-// without a settlement. noted is the last delivery that left a note. Sessions count crashes instead.
+// without a settlement, as it does when the process dies. noted is the last delivery that abandoned
+// or deferred the message. Sessions count crashes instead.
 func (c Config) MayHaveCrashed(delivery, noted uint32) bool {
-	return !c.Sessions && delivery > noted+1 && int64(delivery)+4 > int64(c.MaxDeliveries)
+	previousUnsettled := delivery > noted+1
+	onLastFour := int64(delivery)+4 > int64(c.MaxDeliveries)
+	return !c.Sessions && previousUnsettled && onLastFour
 }
 
-// lowOnDeliveries reports whether a message has spent so many deliveries that restarts endanger it.
+// lowOnDeliveries reports whether a message has spent half its deliveries, and more than two.
 func (c Config) lowOnDeliveries(deliveries uint32) bool {
 	return deliveries > 2 && 2*int(deliveries) >= c.MaxDeliveries
 }
 
 // delayAfter returns the delay before redelivery after the handler failed in the given delivery.
-// The delays double, and add up to about Spread.
+// The delays double, and add up to about Spread: half of it precedes the last delivery, a quarter
+// the one before, and so on.
 func (c Config) delayAfter(delivery uint32) time.Duration {
 	halves := max(c.MaxDeliveries-int(max(delivery, 1)), 0)
 	wait := time.Duration(0)

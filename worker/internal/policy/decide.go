@@ -1,6 +1,6 @@
 package policy
 
-// A situation is what the [Facts] amount to under a [Config]: the input of [decide].
+// A situation is the input of [decide]: the [Facts], compared with the limits of a [Config].
 type situation struct {
 	cause Cause
 	// lockLost is true if the message can no longer be settled.
@@ -13,11 +13,13 @@ type situation struct {
 	holdLeft bool
 	// delayed is true if the message has already waited for its next delivery, or cannot.
 	delayed bool
-	// pinned is true if a claim is held, whose uncommitted result would be lost with this delivery.
+	// claimed is true if a claim is held, whose uncommitted result would be lost with this
+	// delivery.
 	claimed bool
 	// spreadLeft is true if the message has been held for less than Retry.Spread or Retry.HoldFor.
 	spreadLeft bool
-	// early is true if the message has reached its last delivery before Retry.Spread has passed.
+	// lastCameEarly is true if the message has reached its last delivery before Retry.Spread has
+	// passed.
 	lastCameEarly bool
 	// deliveries is the delivery count, including this delivery, or 0 if unknown.
 	deliveries    uint32
@@ -36,15 +38,28 @@ func (s situation) twoDeliveriesLeft() bool {
 	return Config{MaxDeliveries: s.maxDeliveries}.TwoDeliveriesLeft(s.deliveries)
 }
 
-// decide returns the action for a situation, before deferral is considered. An unknown cause leaves
-// the message unsettled.
+// decide is the table from the result of a pass to the next step, before deferral and expiry are
+// considered. An unknown cause leaves the message unsettled.
 func decide(s situation) Action {
 	if s.lost() {
 		return Leave
 	}
 
+	// A final result is settled at once.
+	switch s.cause {
+	case CauseCommitted, CauseIgnored: // committed includes a duplicate and a redelivery
+		return Complete
+	case CauseConflict, CauseRefused, CauseRejected, CauseUnstorable, CauseInvalidEffects, CauseClaimExpired:
+		return DeadLetter
+	}
+	return decideRetry(s)
+}
+
+// decideRetry is [decide] for a result that another pass or delivery may change.
+func decideRetry(s situation) Action {
 	// The result of a claimed run exists only in this process, so a redelivery could not commit it.
-	if s.claimed && !s.stopping && (s.cause == CauseUncertain || s.cause == CauseStateMoved) {
+	commitFailed := s.cause == CauseUncertain || s.cause == CauseStateMoved
+	if s.claimed && commitFailed && !s.stopping {
 		if s.triesLeft || s.spreadLeft {
 			return Retry
 		}
@@ -52,10 +67,6 @@ func decide(s situation) Action {
 	}
 
 	switch s.cause {
-	case CauseCommitted, CauseIgnored:
-		return Complete
-	case CauseRefused, CauseRejected, CauseConflict, CauseUnstorable, CauseInvalidEffects, CauseClaimExpired:
-		return DeadLetter
 	case CauseUncertain, CauseHandlerError, CauseHandlerPanic:
 		if s.triesLeft && !s.stopping {
 			return Retry

@@ -2,9 +2,6 @@ package policy
 
 import "time"
 
-// A message outlives its time to live only while it is locked. Once it is returned, the broker
-// discards it, unless the entity is set to dead-letter it, which the worker cannot see.
-
 const (
 	// expiryMargin is how long before its expiry a returned message must be due, to allow for a
 	// restart, a scan by another replica and clock skew.
@@ -16,8 +13,13 @@ const (
 	contendedRuns = 20
 )
 
-// UsableTTL returns how long from now a message may be due and still be received again, up to MaxHold.
-// It is negative if it is too late already. expires is as in [Facts].
+// UsableTTL returns how long from now a message may be due and still be received again: its
+// remaining time to live less expiryMargin, and at most MaxHold. It is negative if it is too late
+// already. expires is as in [Facts].
+//
+// A message outlives its time to live only while it is locked. Once it is returned, Service Bus
+// discards it, unless the entity is set to dead-letter it, which the worker cannot see. So the
+// worker does not return a message that would be due any later. See [planNearExpiry].
 func UsableTTL(expires, now time.Time) time.Duration {
 	if expires.IsZero() {
 		return MaxHold
@@ -40,7 +42,14 @@ func risksExpiry(f Facts, p Plan) bool {
 	}
 }
 
-// keep returns the plan for a message that must not be returned. wait is the wait before a retry.
+// planNearExpiry returns the plan for a message that must not be returned. wait is the wait before
+// a retry.
+//
+// The message is retried under its lock until it expires, and is then dead-lettered. A stopping
+// worker dead-letters it at once, and so does one whose handler has ignored its timeout and is
+// still running. A message that waits for a claim or for its lock is retried beyond its expiry, and
+// one that contends for a document gets contendedRuns. This applies only once [decide] would return
+// the message, so a RetryAfter or a contended document may use up the hold time first.
 func planNearExpiry(f Facts, wait time.Duration) Plan {
 	left := f.Expires.Sub(f.Now)
 	switch {

@@ -1,5 +1,48 @@
 // Package policy chooses the next step for a message: how to settle it, or how long it waits. It is
 // pure: the time, the load of the worker and the jitter are among the [Facts].
+//
+// [Config.Next] is the entry point. At its centre is [decide], a table from the [Cause] of a pass
+// to an [Action]: a commit is completed, and a conflict is dead-lettered. The rest of the package
+// concerns failures that a retry may cure.
+//
+// # Retries
+//
+// Service Bus dead-letters a message that has used up its deliveries, and redelivers an abandoned
+// one at once. So every wait happens under the lock or by deferral, and the policy spends
+// deliveries sparingly.
+//
+//   - A message that fails gets Config.Attempts passes in each delivery. The waits between them are
+//     random, below a bound that grows as Config.Backoff says.
+//   - It then waits once more, and is abandoned. These delays between deliveries double, and add up
+//     to Config.Spread. On its last delivery it is dead-lettered.
+//   - Some waits are not the message's fault: RetryAfter, a contended document, another worker's
+//     claim and a store outage. They are limited by the hold time, [Config.HoldLimit], instead of
+//     by attempts.
+//
+// Some messages keep their lock for longer than that:
+//
+//   - One that waits for a downstream outage does until the outage ends. See package waitlist.
+//   - During a store outage, one on its last two deliveries or within MaxHold of its expiry does
+//     until the store is back, because nothing is received meanwhile.
+//   - One whose uncommitted result exists only in this process, under a claim, is not abandoned for
+//     a failed commit.
+//   - One near its expiry is not returned at all. See [UsableTTL].
+//
+// With deferral on, long waits are left to Service Bus. See [Config.deferral].
+//
+// # Restarts
+//
+// Each restart of a worker costs the messages that it has locked a delivery. Three rules keep a
+// restart loop from dead-lettering them:
+//
+//   - Once restarts have spent half of a message's deliveries, a stopping worker leaves it locked
+//     instead of abandoning it, so that the next process cannot receive it at once. The loop then
+//     costs at most one delivery in each half of the lock duration.
+//   - Restarts do not shorten Config.Spread. A failing message that reaches its last delivery early
+//     is retried within that delivery for the rest of the time, unless many others are parked. A
+//     restart during that delivery dead-letters it.
+//   - A deferred message that has spent half its deliveries waits before it probes an outage again.
+//     See [Config.WaitBeforeProbe].
 package policy
 
 import (
@@ -33,11 +76,11 @@ const (
 	DeadLetter
 	// Retry waits under the lock and runs again within the same delivery.
 	Retry
-	// Hold waits until the store is available.
+	// Hold waits under the lock until the store is available, without being parked.
 	Hold
 	// Abandon returns the message to the queue.
 	Abandon
-	// Delay waits without a slot before the message is abandoned.
+	// Delay waits under the lock before the message is abandoned.
 	Delay
 	// Defer leaves the wait to the broker.
 	Defer
@@ -69,8 +112,8 @@ type Facts struct {
 	// Claimed is true if a claim is held, whose uncommitted result would be lost with this
 	// delivery.
 	Claimed bool
-	// Unanswered is true while a write without a response may still commit the message. Only a
-	// counted delivery tells the next process to wait for it.
+	// Unanswered is true while a write without a response may still commit the message. The next
+	// process waits for such a write only if the delivery count shows an earlier delivery.
 	Unanswered bool
 	// Hung is true while a call that ignored its context is still running.
 	Hung bool
@@ -83,16 +126,16 @@ type Facts struct {
 	Expires time.Time
 	// Note is the message's retry state, with this pass recorded.
 	Note waitlist.Note
-	// Deferrable is true if a deferred message would be found again. WasDeferred is true if this one
-	// was.
+	// Deferrable is true if deferral is on, and a deferred message would be found again.
+	// WasDeferred is true if this delivery is of a deferred message.
 	Deferrable  bool
 	WasDeferred bool
 	// Delayed is true if the wait before the next delivery has passed.
 	Delayed bool
 	// Probe is true if the message is probing a downstream outage.
 	Probe bool
-	// Rejected is true if the store has long rejected this message, and no other shows who is at
-	// fault.
+	// FaultUnclear is true if this message's write has failed for minutes, and too few others have
+	// been tried to show whether the message or the store is at fault.
 	FaultUnclear bool
 	// LockLost is true if the message can no longer be settled.
 	LockLost bool
@@ -106,12 +149,13 @@ type Facts struct {
 	Jitter float64
 }
 
-// inOutage reports whether the pass's failure is put down to a downstream outage.
+// inOutage reports whether the pass's failure is attributed to a downstream outage.
 func (f Facts) inOutage() bool {
 	return f.Note.Diagnosis == waitlist.Outage && (f.Cause.MayBeDownstream() || f.Violation.MayBeOutage())
 }
 
-// brief reports whether the message is retried only for violationTime.
+// briefViolation reports whether the pass violated a constraint that is retried only for
+// violationTime.
 func (f Facts) briefViolation() bool {
 	return f.Violation == BadRow || f.Violation == NoValue && !f.inOutage()
 }
@@ -129,23 +173,31 @@ func (c Config) Next(f Facts) Plan {
 		return planNearExpiry(f, wait)
 	}
 	if p.Action == Abandon || p.Action == Leave {
-		p.Wait = min(p.Wait, max(f.usableTTL(), 0)) // a recalled message stays deferred until it is due
+		// A message that was deferred stays so until this wait ends, and must not expire meanwhile.
+		p.Wait = min(p.Wait, max(f.usableTTL(), 0))
 	}
 	return p
 }
 
-// plan returns the plan for a message, provided that it can be received again.
+// plan adjusts the action of [decide] for constraint violations, shutdown and deferral. It assumes
+// that the message will not expire.
 func (c Config) plan(f Facts, s situation, wait time.Duration) Plan {
 	p := Plan{Action: decide(s), Wait: wait}
 
+	violationLasted := f.briefViolation() && f.Now.Sub(f.Note.FirstFailure) >= violationTime
+
+	// A run that shutdown cut off, or a write without a response, must show in the delivery count.
+	runCutOff := s.cause == CauseStopped && f.Runs != 0
+	mustCountDelivery := runCutOff || f.Unanswered
+
 	switch {
-	case f.briefViolation() && !s.lost() && !f.Stopping && f.Now.Sub(f.Note.FirstFailure) >= violationTime:
+	case violationLasted && !s.lost() && !f.Stopping:
 		return Plan{Action: DeadLetter} // a claim, or a high delivery limit, would prolong the retries
 	case p.Action == Hold && f.FaultUnclear && !f.Stopping:
-		p.Action = Retry // other messages may well be committed, so it makes room for them
+		p.Action = Retry // which parks it, because other messages may well be committed
 	case p.Action == Delay:
 		p.Wait = c.deliveryDelay(f)
-	case p.Action == Abandon && c.Sessions && f.Stopping && (s.cause != CauseStopped || f.Runs == 0) && !f.Unanswered:
+	case p.Action == Abandon && c.Sessions && f.Stopping && !mustCountDelivery:
 		return Plan{Action: Leave} // closing the session returns the message without spending a delivery
 	case p.Action == Abandon && f.Stopping:
 		p.Wait = max(f.Note.Due.Sub(f.Now), 0)
@@ -159,13 +211,15 @@ func (c Config) plan(f Facts, s situation, wait time.Duration) Plan {
 
 	// The next process would receive the message at once, so a restart loop would use up its
 	// deliveries. While it stays locked, that process takes another.
-	if p.Action == Abandon && f.Stopping && c.restartsSpentDeliveries(f, s.cause) && f.usableTTL() >= longestLock {
+	outlivesLock := f.usableTTL() >= longestLock
+	if p.Action == Abandon && f.Stopping && outlivesLock && c.restartsSpentDeliveries(f, s.cause) {
 		p.Action = Leave
 	}
 	return p
 }
 
-// endangered reports whether a message is low on deliveries that its own failures have not spent.
+// restartsSpentDeliveries reports whether a message is low on deliveries that its own failures have
+// not spent: either it is not failing, or it has not been failing for long enough.
 func (c Config) restartsSpentDeliveries(f Facts, cause Cause) bool {
 	notItsFault := cause == CauseUnavailable || cause == CauseStopped || cause == CauseHandlerOutage
 	tooSoon := f.Now.Sub(f.Note.FirstFailure) < c.delayAfter(f.Deliveries)/2
@@ -176,12 +230,16 @@ func (c Config) restartsSpentDeliveries(f Facts, cause Cause) bool {
 func (c Config) assess(f Facts) (situation, time.Duration) {
 	held := f.Now.Sub(f.HeldSince)
 	left := c.HoldLimit(f.Deliveries) - held
+
+	// While many messages are parked, a deferred one gets a single pass and is deferred again.
+	singlePass := f.WasDeferred && f.ManyParked
+
 	s := situation{
 		cause:         f.Cause,
 		delayed:       f.Delayed || f.Hung,
 		lockLost:      f.LockLost,
 		stopping:      f.Stopping,
-		triesLeft:     f.Passes < c.Attempts && (!f.WasDeferred || !f.ManyParked),
+		triesLeft:     f.Passes < c.Attempts && !singlePass,
 		deliveries:    f.Deliveries,
 		maxDeliveries: c.MaxDeliveries,
 		claimed:       f.Claimed,
@@ -205,11 +263,12 @@ func (c Config) assess(f Facts) (situation, time.Duration) {
 		wait = max(c.Backoff.Jittered(f.Passes-1, f.Jitter), min(f.RetryAfter, breaker.MaxHint))
 	}
 
-	// A last delivery cannot be deferred, so a crowded worker does not prolong it.
-	if spreadOwed := c.spreadOwed(f); spreadOwed > 0 && s.spreadLeft && !f.ManyParked {
+	// A last delivery that came early lasts for the rest of Spread. It cannot be deferred, so this
+	// does not apply while many messages are parked.
+	if owed := c.spreadOwed(f); owed > 0 && s.spreadLeft && !f.ManyParked {
 		s.lastCameEarly = true
 		if !s.triesLeft || f.Cause == CauseHandlerTimeout {
-			wait = min(max(f.Now.Sub(f.Note.FirstFailure), minDelay), spreadOwed) // doubles the time so far
+			wait = min(max(f.Now.Sub(f.Note.FirstFailure), minDelay), owed) // doubles the time so far
 		}
 	}
 
@@ -219,11 +278,13 @@ func (c Config) assess(f Facts) (situation, time.Duration) {
 	return s, wait
 }
 
-// owed returns how much longer a message that fails in its last delivery would have been retried,
-// had restarts not spent its deliveries.
+// spreadOwed returns how much longer a message that fails in its last delivery would have been
+// retried, had restarts not spent its deliveries.
 func (c Config) spreadOwed(f Facts) time.Duration {
-	failing := !f.inOutage() && (f.Cause.MayBeDownstream() || f.Cause == CauseHandlerPanic || f.Cause == CauseUncertain)
-	if !failing || int(f.Deliveries) < c.MaxDeliveries || f.Claimed || f.Hung || f.Note.FirstFailure.IsZero() {
+	retriable := f.Cause.MayBeDownstream() || f.Cause == CauseHandlerPanic || f.Cause == CauseUncertain
+	failingAlone := retriable && !f.inOutage() && !f.Note.FirstFailure.IsZero()
+	lastDelivery := int(f.Deliveries) >= c.MaxDeliveries
+	if !failingAlone || !lastDelivery || f.Claimed || f.Hung {
 		return 0
 	}
 
@@ -234,14 +295,24 @@ func (c Config) spreadOwed(f Facts) time.Duration {
 
 // deliveryDelay returns the wait between this delivery of a failing message and the next.
 func (c Config) deliveryDelay(f Facts) time.Duration {
-	if f.WasDeferred && int(f.Deliveries)+1 == c.MaxDeliveries && f.Now.Sub(f.Note.FirstFailure) >= c.Spread*3/4 {
+	nextIsLast := int(f.Deliveries)+1 == c.MaxDeliveries
+	spreadNearlyOver := f.Now.Sub(f.Note.FirstFailure) >= c.Spread*3/4
+	if f.WasDeferred && nextIsLast && spreadNearlyOver {
 		return 0 // the last deferral included this wait
 	}
 	return c.delayAfter(f.Deliveries)
 }
 
 // deferral returns how long to defer a message instead of carrying out p, or 0 not to defer it.
-// Deferring spends a delivery, so it never lasts less than this delivery's share of Spread.
+//
+// Service Bus counts a deferral as a delivery, so one never lasts less than this delivery's share
+// of Spread. Suppose that the share is 14 seconds, and the handler returns RetryAfter with 5
+// seconds. The message then keeps its lock. If many messages are parked, it is deferred all the
+// same, and waits longer than it asked for.
+//
+// A message is never deferred on its last two deliveries, beyond its [UsableTTL], or for the retry
+// of a claim's uncommitted result. The last deferral therefore includes the delay before the last
+// delivery.
 func (c Config) deferral(f Facts, s situation, p Plan) time.Duration {
 	if !f.Deferrable || !s.twoDeliveriesLeft() || f.Claimed && p.Action == Retry {
 		return 0
@@ -257,7 +328,8 @@ func (c Config) deferral(f Facts, s situation, p Plan) time.Duration {
 	case s.cause == CauseHandlerOutage && a == Retry && f.Probe:
 		return 0 // a probe keeps its lock, so that probing spends no deliveries
 	case s.cause == CauseHandlerOutage && f.Note.Dependency != "":
-		// A recovery that did not help this message may well recur, and each would cost a delivery.
+		// This message was deferred before, and has failed again after the dependency seemed to
+		// recover. That may recur, and each time would cost a delivery, so it keeps its lock.
 		if a == Retry && f.WasDeferred && (!f.ManyParked || c.lowOnDeliveries(f.Deliveries)) {
 			return 0
 		}

@@ -26,7 +26,10 @@ func testConfig() Config {
 
 func TestNext_PlansActionAndWait(t *testing.T) {
 	reported := waitlist.Note{Diagnosis: waitlist.Outage, Dependency: "payments", FirstFailure: now}
-	suspected := waitlist.Note{Diagnosis: waitlist.Outage, FirstFailure: now.Add(-waitlist.MaxSuspectedOutage + time.Minute)}
+	suspected := waitlist.Note{
+		Diagnosis:    waitlist.Outage,
+		FirstFailure: now.Add(-waitlist.MaxSuspectedOutage + time.Minute),
+	}
 	failingFor := func(d time.Duration) waitlist.Note { return waitlist.Note{FirstFailure: now.Add(-d)} }
 
 	for _, tt := range []struct {
@@ -69,7 +72,7 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 			want: Plan{Delay, 0},
 		},
 		{
-			name:  "a crowded worker defers short waits too",
+			name:  "with many parked, short waits are deferred too",
 			facts: Facts{Cause: CauseHandlerError, Deliveries: 1, Passes: 1, Deferrable: true, ManyParked: true},
 			want:  Plan{Defer, 2 * time.Second},
 		},
@@ -107,7 +110,7 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 			want:  Plan{Abandon, 0},
 		},
 		{
-			name: "a crowded worker does not prolong a last delivery",
+			name: "with many parked, a last delivery is not prolonged",
 			facts: Facts{
 				Cause: CauseHandlerError, Deliveries: 10, Passes: 4, ManyParked: true,
 				Note: waitlist.Note{FirstFailure: now.Add(-time.Minute)},
@@ -153,7 +156,7 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 			want:  Plan{Retry, 10 * time.Minute},
 		},
 		{
-			name: "unless the worker is crowded",
+			name: "unless many are parked",
 			facts: Facts{
 				Cause: CauseHandlerError, Deliveries: 2, Note: reported,
 				Deferrable: true, WasDeferred: true, ManyParked: true,
@@ -184,7 +187,7 @@ func TestNext_PlansActionAndWait(t *testing.T) {
 			want:  Plan{DeadLetter, 1},
 		},
 		{
-			name:  "a long rejected write is retried rarely",
+			name:  "a write that has long failed is retried rarely",
 			facts: Facts{Cause: CauseUnavailable, Deliveries: 1, FaultUnclear: true},
 			want:  Plan{Retry, 5 * time.Minute},
 		},

@@ -16,7 +16,7 @@ const (
 	firstCheck    = 10 * time.Second
 	checkGrowth   = 4
 	maxCheckPause = time.Hour
-	// pausePerScanTime bounds the share of time that such a worker spends scanning.
+	// Such a worker pauses for at least pausePerScanTime times as long as its last scan took.
 	pausePerScanTime = 20
 )
 

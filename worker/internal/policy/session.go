@@ -27,8 +27,9 @@ type Progress struct {
 func (p Progress) MayBeOvertaken() bool { return p.Held >= takeoverTime }
 
 // CompletesBehind reports whether the next message may start before this one's completion is
-// confirmed. If that fails, a lookup must recognise the message. And only the confirmation proves
-// that the session has not changed hands, so nothing may suggest that it has.
+// confirmed. That needs an inbox record, by which the message is recognised if the completion
+// fails. It also needs a quick commit by this very delivery. A duplicate or a slow message suggests
+// that the session has changed hands, and only the confirmation can show that it has not.
 func (p Progress) CompletesBehind() bool { return p.Applied && p.Recorded && !p.MayBeOvertaken() }
 
 // CaughtUp reports whether the next message needs no lookup. Every receiver works in order, so if

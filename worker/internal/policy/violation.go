@@ -6,7 +6,7 @@ type Violation int
 const (
 	// NoViolation is any other result.
 	NoViolation Violation = iota
-	// BadRow is a row that a unique key, a check or the like rejects. It is retried only briefly.
+	// BadRow is a row that a unique key, a check or the like forbids. It is retried only briefly.
 	BadRow
 	// NoParent is a violated foreign key. Waiting cures it when two queues run out of step, so it
 	// is retried like any error.

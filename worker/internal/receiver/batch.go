@@ -24,10 +24,10 @@ const (
 	maxTransfers = 64
 )
 
-// An intake limits the batch size, so messages arrive with time left on their locks. The broker
-// locks a whole batch up front but transfers it serially: the last of n locks is n*size/bandwidth
-// old on arrival. An aged lock immediately lowers the limit to fit; a batch of fresh locks doubles
-// it until it is lifted. It does no I/O and is safe for concurrent use.
+// A batchLimiter limits the batch size, so messages arrive with time left on their locks. The
+// broker locks a whole batch up front but transfers it serially: the last of n locks is
+// n*size/bandwidth old on arrival. An aged lock immediately lowers the limit to fit; a batch of
+// fresh locks doubles it until it is lifted. It does no I/O and is safe for concurrent use.
 type batchLimiter struct {
 	lock     time.Duration
 	maxBatch int // the number of slots
@@ -51,7 +51,7 @@ type batchLimiter struct {
 	reported bool
 }
 
-// An arrival describes the result of one receive call.
+// A transfer describes the result of one receive call.
 type transfer struct {
 	at          time.Time
 	count, size int // number of messages, and their total size in bytes
@@ -71,41 +71,41 @@ func newBatchLimiter(lock time.Duration, maxBatch int) *batchLimiter {
 
 // arrived records a batch. withdraw is true if messages in transit would arrive with expired or
 // nearly expired locks. warning is set once per incident.
-func (i *batchLimiter) arrived(b batch) (withdraw bool, warning string) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (bl *batchLimiter) arrived(b batch) (withdraw bool, warning string) {
+	bl.mu.Lock()
+	defer bl.mu.Unlock()
 
-	if b.at.Sub(i.learned) > relearnLock {
-		i.fullLock = i.lock
-		i.learned = b.at
+	if b.at.Sub(bl.learned) > relearnLock {
+		bl.fullLock = bl.lock
+		bl.learned = b.at
 	}
 
 	// A message cannot have been locked before it was requested, which bounds the lock duration.
-	if possible := b.left + b.at.Sub(b.requested); possible < i.fullLock {
-		i.fullLock = max(possible, time.Second)
-		i.learned = b.at
+	if possible := b.left + b.at.Sub(b.requested); possible < bl.fullLock {
+		bl.fullLock = max(possible, time.Second)
+		bl.learned = b.at
 	}
 
-	i.last = b.at
-	i.transfers = append(i.transfers, b.transfer)
-	if len(i.transfers) > maxTransfers {
-		i.transfers = i.transfers[1:]
+	bl.last = b.at
+	bl.transfers = append(bl.transfers, b.transfer)
+	if len(bl.transfers) > maxTransfers {
+		bl.transfers = bl.transfers[1:]
 	}
 
-	age := max(i.fullLock-b.left, 0)
-	representative := b.size >= i.slowSize/2 || b.at.Sub(i.slow) > slowMemory
-	i.alone = false
+	age := max(bl.fullLock-b.left, 0)
+	representative := b.size >= bl.slowSize/2 || b.at.Sub(bl.slow) > slowMemory
+	bl.alone = false
 
 	switch {
-	case age > min(i.fullLock/4, maxTransit):
-		if size, rate := i.rateLocked(b.at, age); rate >= minRate {
-			return i.lowerLocked(b, age, size, rate)
+	case age > min(bl.fullLock/4, maxTransit):
+		if size, rate := bl.rateLocked(b.at, age); rate >= minRate {
+			return bl.lowerLocked(b, age, size, rate)
 		}
-	case age <= min(i.fullLock/8, maxTransit/2) && i.limit > 0 && representative:
+	case age <= min(bl.fullLock/8, maxTransit/2) && bl.limit > 0 && representative:
 		// The first message of a batch always arrives promptly, so wait until a whole batch has.
-		i.inTime += b.count
-		if i.inTime >= 2*i.limit-1 {
-			i.raiseLocked()
+		bl.inTime += b.count
+		if bl.inTime >= 2*bl.limit-1 {
+			bl.raiseLocked()
 		}
 	}
 
@@ -113,100 +113,105 @@ func (i *batchLimiter) arrived(b batch) (withdraw bool, warning string) {
 }
 
 // rateLocked returns the mean message size and the bytes per second over the last age.
-func (i *batchLimiter) rateLocked(now time.Time, age time.Duration) (size int, rate float64) {
+func (bl *batchLimiter) rateLocked(now time.Time, age time.Duration) (size int, rate float64) {
 	count, total, since := 0, 0, now.Add(-age)
-	for n := len(i.transfers) - 1; n >= 0 && (i.transfers[n].at.After(since) || count == 0); n-- {
-		count += i.transfers[n].count
-		total += i.transfers[n].size
+	for n := len(bl.transfers) - 1; n >= 0 && (bl.transfers[n].at.After(since) || count == 0); n-- {
+		count += bl.transfers[n].count
+		total += bl.transfers[n].size
 	}
 	return total / max(count, 1), float64(total) / max(age, time.Millisecond).Seconds()
 }
 
 // lowerLocked lowers the limit to the number of messages that can arrive in time.
-func (i *batchLimiter) lowerLocked(b batch, age time.Duration, size int, rate float64) (withdraw bool, warning string) {
-	fits := int(rate * min(i.fullLock/8, maxTransit/2).Seconds() / float64(max(size, 1)))
-	current := i.limit
+func (bl *batchLimiter) lowerLocked(
+	b batch,
+	age time.Duration,
+	size int,
+	rate float64,
+) (withdraw bool, warning string) {
+	fits := int(rate * min(bl.fullLock/8, maxTransit/2).Seconds() / float64(max(size, 1)))
+	current := bl.limit
 	if current == 0 {
-		current = i.maxBatch
+		current = bl.maxBatch
 	}
 
-	i.alone = b.count+b.inTransit <= 1
-	i.limit = max(min(fits, current/2), 1)
-	i.inTime = 0
-	i.slow = b.at
-	i.slowSize = size
-	i.lowered = b.at
+	bl.alone = b.count+b.inTransit <= 1
+	bl.limit = max(min(fits, current/2), 1)
+	bl.inTime = 0
+	bl.slow = b.at
+	bl.slowSize = size
+	bl.lowered = b.at
 
-	if !i.reported {
+	if !bl.reported {
 		warning = fmt.Sprintf(
 			"a lock of %v arrived with %v left, because messages of %d bytes are transferred at %.0f bytes/s. "+
 				"The batch size is now %d. Use a longer lock duration, lower concurrency, smaller messages or "+
 				"more bandwidth",
-			i.lock, b.left.Round(time.Millisecond), size, rate, i.limit)
-		i.reported = true
+			bl.lock, b.left.Round(time.Millisecond), size, rate, bl.limit)
+		bl.reported = true
 	}
 
 	// Estimate the age of the last lock in transit when it arrives.
 	lastAge := age + time.Duration(float64(b.inTransit*size)/rate*float64(time.Second))
-	return b.inTransit > 0 && lastAge > i.fullLock*3/4, warning
+	return b.inTransit > 0 && lastAge > bl.fullLock*3/4, warning
 }
 
 // raiseLocked doubles the limit, and lifts it once it reaches the number of slots.
-func (i *batchLimiter) raiseLocked() {
-	i.inTime = 0
-	i.limit *= 2
-	if i.limit >= i.maxBatch {
-		i.limit = 0
-		i.reported = false
+func (bl *batchLimiter) raiseLocked() {
+	bl.inTime = 0
+	bl.limit *= 2
+	if bl.limit >= bl.maxBatch {
+		bl.limit = 0
+		bl.reported = false
 	}
 }
 
 // lost records a lock lost before its first renewal: it had expired on arrival, and the local clock
 // is slow. It halves the limit once per batch, identified by the receive time.
-func (i *batchLimiter) lost(received, now time.Time) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (bl *batchLimiter) lost(received, now time.Time) {
+	bl.mu.Lock()
+	defer bl.mu.Unlock()
 
-	if received.Before(i.lowered) {
+	if received.Before(bl.lowered) {
 		return
 	}
 
-	if i.limit == 0 {
-		i.limit = i.maxBatch
+	if bl.limit == 0 {
+		bl.limit = bl.maxBatch
 	}
-	i.limit = max(i.limit/2, 1)
-	i.inTime = 0
-	i.lowered = now
-	i.slow = now
+	bl.limit = max(bl.limit/2, 1)
+	bl.inTime = 0
+	bl.lowered = now
+	bl.slow = now
 }
 
 // room returns how many of n messages may be requested, or how long to wait. While one message
 // saturates the connection, the next is requested only after it is settled or half its lock has
 // passed, because its renewals would queue behind the next transfer.
-func (i *batchLimiter) room(n, inFlight int, now time.Time) (maxBatch int, wait time.Duration) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (bl *batchLimiter) room(n, inFlight int, now time.Time) (maxBatch int, wait time.Duration) {
+	bl.mu.Lock()
+	defer bl.mu.Unlock()
 
-	if i.limit == 0 {
+	if bl.limit == 0 {
 		return n, 0
 	}
-	if wait := i.last.Add(i.fullLock / 2).Sub(now); i.alone && inFlight > 0 && wait > 0 {
+	if wait := bl.last.Add(bl.fullLock / 2).Sub(now); bl.alone && inFlight > 0 && wait > 0 {
 		return 0, wait
 	}
-	return min(n, i.limit), 0
+	return min(n, bl.limit), 0
 }
 
 // lowBandwidth reports whether bandwidth is known to be low, so large optional requests should be
 // skipped.
-func (i *batchLimiter) lowBandwidth() bool {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.limit > 0
+func (bl *batchLimiter) lowBandwidth() bool {
+	bl.mu.Lock()
+	defer bl.mu.Unlock()
+	return bl.limit > 0
 }
 
-// measureBatch reports a batch to the intake, and withdraws link credit if messages in transit
-// would arrive with expired locks. It runs before processing starts, so processing uses the new
-// connection.
+// measureBatch reports a batch to the [batchLimiter], and withdraws link credit if messages in
+// transit would arrive with expired locks. It runs before processing starts, so processing uses the
+// new connection.
 func (r *Receiver) measureBatch(messages []*azservicebus.ReceivedMessage, l *Link) {
 	if len(messages) == 0 {
 		return

@@ -33,7 +33,7 @@ func (r *Receiver) reportIfSlow(f func() error) error {
 }
 
 // contact peeks at the queue, the cheapest call that attaches the links and proves reachability. If
-// that fails, it renews a nonexistent lock, which a reachable queue rejects as unknown.
+// that fails, it renews a nonexistent lock, which a reachable queue reports as lost.
 func (r *Receiver) contact(ctx context.Context, l *Link) error {
 	if r.peekFailure.suspended() || r.batches.lowBandwidth() {
 		return r.ping(ctx, l)
@@ -56,14 +56,15 @@ func (r *Receiver) contact(ctx context.Context, l *Link) error {
 	_, err := r.peek(ctx, l, 0, n)
 	switch FaultOf(err) {
 	case brokerfault.None, brokerfault.Panic: // the client can only panic on a message it has received
-		// A single failure was a false alarm, so undo the isolation that it started.
+		// A single failure was a false alarm, so stop receiving singly on its account.
 		if r.peekFailure.count == 1 {
 			r.singlyUntil = r.peekFailure.earlierSinglyUntil
 		}
 		r.peekFailure = peekFailure{}
 		return nil
 	case brokerfault.Canceled:
-		// Leftover credit would draw the suspect and its neighbours again, so check on a new link.
+		// The peek may have met an undecodable message. Leftover credit would draw that message
+		// and its neighbours again, so check on a new link.
 		if n > 1 && r.discardCredit() {
 			r.peekFirst = true
 			return nil
@@ -125,11 +126,12 @@ const (
 type peekFailure struct {
 	count int // consecutive failed peeks
 	until time.Time
-	// isolated is the end of an isolation that has another cause, and must outlast this failure.
+	// earlierSinglyUntil is how long messages are received singly for another reason. It still
+	// applies if this failure turns out to be a false alarm.
 	earlierSinglyUntil time.Time
 }
 
-// now reports whether peeking is suspended, and over whether the suspension has ended.
+// suspended reports whether peeking is suspended, and suspensionOver whether it was until now.
 func (b peekFailure) suspended() bool      { return time.Now().Before(b.until) }
 func (b peekFailure) suspensionOver() bool { return b.count > 0 && !b.suspended() }
 

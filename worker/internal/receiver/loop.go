@@ -60,7 +60,8 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 
 		begun, outcome := time.Now(), receiveFailed
 		if err == nil {
-			outcome, err = r.receive(ctx, l, r.limitWhileSingly(n)) // prepare may have begun an isolation
+			// prepare may have found an undecodable message since n was chosen.
+			outcome, err = r.receive(ctx, l, r.limitWhileSingly(n))
 		}
 
 		switch outcome {
@@ -86,8 +87,8 @@ func (r *Receiver) Run(ctx context.Context, start func([]*azservicebus.ReceivedM
 	}
 }
 
-// hasExcessCredit reports whether the broker has credit that was issued to receive ahead, and for which
-// there is no room any more.
+// hasExcessCredit reports whether the broker has link credit that was issued to receive ahead, and
+// for which there is no room any more.
 func (r *Receiver) hasExcessCredit() bool {
 	if r.last == nil {
 		return false
@@ -103,7 +104,7 @@ func (r *Receiver) room() (n int, wait time.Duration) {
 	return r.batches.room(r.limitWhileSingly(min(r.config.Room(), maxReceive)), r.config.InFlight(), time.Now())
 }
 
-// isolated limits a batch to one message while an undecodable one may be in the queue.
+// limitWhileSingly limits a batch to one message while an undecodable one may be in the queue.
 func (r *Receiver) limitWhileSingly(n int) int {
 	if time.Now().Before(r.singlyUntil) {
 		return min(n, 1)
@@ -111,8 +112,8 @@ func (r *Receiver) limitWhileSingly(n int) int {
 	return n
 }
 
-// isolation is how long messages are received singly: until the culprit's lock has expired, with
-// time to reconnect even if locks are short.
+// singlyFor is how long messages are received singly: until the lock of the undecodable message has
+// expired, with time to reconnect even if locks are short.
 func (r *Receiver) singlyFor() time.Duration { return max(2*r.config.LockDuration, time.Minute) }
 
 // idle waits for capacity. It returns true after a long wait, because without receive calls the
@@ -196,12 +197,12 @@ func (r *Receiver) handleFailure(ctx context.Context, l *Link, failures int, err
 	return failures
 }
 
-// isolate switches to receiving one message at a time, so that a message that panics the client
-// does not cost the rest of its batch a delivery. That message returns each time its lock expires,
-// until the broker dead-letters it.
+// receiveSingly switches to receiving one message at a time, so that a message that panics the
+// client does not cost the rest of its batch a delivery. That message returns each time its lock
+// expires, until the broker dead-letters it.
 func (r *Receiver) receiveSingly(err error) {
 	r.singlyUntil = time.Now().Add(r.singlyFor())
-	r.peekFailure.earlierSinglyUntil = r.singlyUntil // a successful peek must not end this isolation
+	r.peekFailure.earlierSinglyUntil = r.singlyUntil // a successful peek must not end this
 	r.config.Notify(Notice{Kind: Panicked, Reason: ReplacedPanic, Detail: brokerfault.Panic.Advice(), Err: err})
 }
 
@@ -256,7 +257,8 @@ func (r *Receiver) receive(ctx context.Context, l *Link, n int) (receiveOutcome,
 	rctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 
-	// The credit of a lost transfer stays outstanding. A call for no more than that gets nothing.
+	// If a message was lost in transit, the client still counts its credit as outstanding, and a
+	// call for no more than that gets nothing. So such a call ends once there is room for more.
 	var review <-chan time.Time
 	if n <= l.outstanding() {
 		review = time.Tick(reviewEvery)

@@ -1,6 +1,15 @@
-// Package receiver receives messages from one queue over a supervised connection. It applies
-// backpressure, detects stalled receivers, replaces failed ones, and isolates messages that the
-// Service Bus client cannot decode.
+// Package receiver receives messages from one queue over a supervised connection. [Receiver.Run] is
+// the loop. It asks only for as many messages as there is room for, and deals with what the Service
+// Bus client does not:
+//
+//   - A receiver may fall silent without an error. The watchdog peeks at the queue to find out, and
+//     replaces it (watchdog.go).
+//   - A message that the client cannot decode costs its whole batch a delivery. Messages are then
+//     received singly, until Service Bus has dead-lettered it (contact.go).
+//   - On a slow connection, locks age in transit. Batches are then made smaller (batch.go).
+//   - The client cannot take link credit back. So whenever receiving pauses or stops, the link is
+//     closed during a last receive call, which takes the messages in transit (withdraw.go). Only a
+//     connection that fails or is too slow leaves messages locked until their locks expire.
 package receiver
 
 import (
@@ -53,8 +62,8 @@ type Config struct {
 	Has      func(sequence int64) bool
 	// Late abandons messages from a receive call that returned too late.
 	Late func([]*azservicebus.ReceivedMessage)
-	// Register is called whenever the queue has responded, until it returns true. Nothing is received
-	// before that. If it returns false, it must have taken away the room.
+	// Register is called whenever the queue has responded, until it returns true. Nothing is
+	// received before that. If it returns false, Room must be zero until it is worth calling again.
 	Register func(context.Context) bool
 	// Peeked is called with every peeked page. It may be nil.
 	Peeked func([]*azservicebus.ReceivedMessage)
@@ -126,7 +135,7 @@ const (
 	Arrived NoticeKind = iota + 1
 	// Reachable: the queue is reachable.
 	Reachable
-	// Unreachable: the broker is unreachable or rejects requests. Detail suggests a fix.
+	// Unreachable: the broker is unreachable or fails requests. Detail suggests a fix.
 	Unreachable
 	// Stalled: the queue has messages but none arrives. Detail suggests a fix.
 	Stalled

@@ -34,7 +34,7 @@ type peekResult struct {
 	deliveries uint32
 }
 
-// suspicion holds the watchdog's observations since a message last arrived.
+// silenceState holds the watchdog's observations since a message last arrived.
 type silenceState struct {
 	sequence   int64     // the waiting message
 	deliveries uint32    // its delivery count
@@ -43,15 +43,15 @@ type silenceState struct {
 	next       time.Time // earliest time of the next replacement
 }
 
-// A finding is the action to take on a silent receiver.
+// A silenceAction is the watchdog's response to a silent receiver.
 type silenceAction struct {
 	replace     string // the reason to replace the receiver, or ""
 	stalled     bool   // the queue has messages but none arrives
 	unreachable bool   // the broker does not respond
 }
 
-// judge adds a peekResult, confirmed by a second peek, to the suspicion. It is a pure function. A
-// waiting message may be locked by another replica, so it only triggers a cheap receiver
+// assess adds a peekResult, confirmed by a second peek, to the observations. It is a pure function.
+// A waiting message may be locked by another replica, so it only triggers a cheap receiver
 // replacement, at growing intervals. A stall is proven when a message waits longer than any replica
 // may hold it. A message whose delivery count rose has reached a receiver.
 func (s silenceState) assess(now time.Time, seen peekResult, stalledAfter time.Duration) (silenceState, silenceAction) {
@@ -80,9 +80,9 @@ func (s silenceState) assess(now time.Time, seen peekResult, stalledAfter time.D
 	return s, f
 }
 
-// silence peeks at the queue after an empty receive call, to detect a stalled receiver. It runs on
-// the receive goroutine between calls, because a concurrent receive could block the peek. Every
-// client call has an externally enforced timeout, so that goroutine cannot hang.
+// checkSilence peeks at the queue after an empty receive call, to detect a stalled receiver. It
+// runs on the receive goroutine between calls, because a concurrent receive could block the peek.
+// Every client call has an externally enforced timeout, so that goroutine cannot hang.
 func (r *Receiver) checkSilence(ctx context.Context, l *Link) {
 	if r.peekFailure.suspended() {
 		return

@@ -86,6 +86,9 @@ func (r *Receiver) closeAndCollect(l *Link) {
 // By then the call has the link, and has stopped the client from releasing messages. Nothing else
 // shows when that is. An ordinary call would also return after its first batch, or else contend
 // with Close for a mutex, which stops the clock of a test in simulated time.
+//
+// This breaks the contract of [context.Context], and depends on when the SDK first calls Done. It
+// is the code most likely to break when the SDK is upgraded, so keep it to this one use.
 type heldContext struct {
 	context.Context //nolint:containedctx // it is a context
 

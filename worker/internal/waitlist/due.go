@@ -2,8 +2,8 @@ package waitlist
 
 import "math/rand/v2"
 
-// adoptedEvery gives adopted messages every fourth turn. Their replica usually recalls them itself,
-// but it may have died.
+// adoptedEvery gives every fourth receive to the adopted messages, which other replicas deferred.
+// Such a replica usually receives its messages itself, but it may have died.
 const adoptedEvery = 4
 
 // A dueQueue orders the deferred messages that are due. A replica's own go in order. Adopted ones

@@ -2,16 +2,20 @@ package waitlist
 
 import "time"
 
-// healthyCommits is how many commits in a row show that a kind is mostly healthy, however slow
-// its last failure was. One hanging message must not make a whole backlog suspect.
+// healthyCommits is how many commits in a row show that a kind is mostly healthy, however slow its
+// last failure was. One hanging message must not hold back a whole backlog.
 const healthyCommits = 100
 
-// A suspicion links a kind of message to the outage in which one of that kind has failed. A kind is
-// a route, or whatever else tells messages apart before they run.
+// A failingKind links a kind of message to the outage in which one of that kind has failed, so that
+// the consumer can tell that a new message is likely to fail before running it. A kind is a route,
+// or whatever else tells messages apart before they run.
+//
+// After a failure, the kind counts as failing for twice as long as that run took, and is then
+// cleared by a commit. healthyCommits in a row clear it sooner.
 type failingKind struct {
 	scope Scope
-	// until is when a success begins to refute it. The slower the failure, the more a wrong guess
-	// would cost the other kinds.
+	// until is the time from which one commit clears the kind. The slower the failure, the more it
+	// would cost the other kinds to clear it wrongly.
 	until   time.Time
 	commits int // since the latest failure
 }
@@ -53,8 +57,8 @@ func (l *List) KindCommitted(kind string, began time.Time) {
 	}
 }
 
-// LikelyToFail reports whether a message with the note n will probably fail, because it or its kind has
-// failed in an outage that is not known to be over.
+// LikelyToFail reports whether a message with the note n will probably fail, because it or its kind
+// has failed in an outage that is not known to be over.
 func (l *List) LikelyToFail(kind string, n Note) bool {
 	l.mu.Lock()
 	defer l.unlock()
@@ -64,5 +68,7 @@ func (l *List) LikelyToFail(kind string, n Note) bool {
 	}
 
 	s, failing := l.failingKinds[kind]
-	return failing && l.groups[s.scope].down() || l.groups[Scope{Route: kind}].down()
+	failedInOutage := failing && l.groups[s.scope].down()
+	routeDown := l.groups[Scope{Route: kind}].down()
+	return failedInOutage || routeDown
 }

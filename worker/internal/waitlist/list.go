@@ -3,6 +3,35 @@
 // A message waits either under its lock, in the goroutine that processes it, or deferred in the
 // broker. Either way it is woken when it is due, when its outage ends, or to probe that outage. The
 // package does no I/O.
+//
+// # Inferring an outage
+//
+// A handler reports an outage by returning Unavailable with the name of a dependency. A plain error
+// does not say whether the message or a dependency is at fault, so the list infers a [Diagnosis]
+// from the other messages of the route:
+//
+//   - Message book fails. Then message lamp starts to run, and commits. So book is poison. A lamp
+//     that is ignored or a duplicate would prove nothing.
+//   - Config.Threshold messages fail without such a commit. The list then suspects an outage. The
+//     messages wait for up to [MaxSuspectedOutage], and then count as poison.
+//   - Fewer fail. They stay undecided, and are retried and dead-lettered like poison.
+//
+// The count includes this replica's failed messages and all deferred ones that it has found.
+//
+// # Probing
+//
+// During an outage, one waiting message at a time is woken as a probe. Once a run succeeds, all are
+// woken. For a reported outage, that is a run that returns effects, Ignore or Reject; for a
+// suspected one, it is a commit. Each message is also retried when its own due time comes.
+//
+// A failure that leaves a claim in doubt counts towards an outage too. Each such message needs an
+// operator, so the route is then paused, and runs only one probe every costlyProbeWait.
+//
+// # Reporting
+//
+// A suspected outage is reported once it has lasted for reportAfter without a commit on its route.
+// One that the handler reports is passed on at once, but no sooner than reportAfter after the
+// dependency's last recovery.
 package waitlist
 
 import (
@@ -27,8 +56,8 @@ type Config struct {
 	// NextProbe is how long one deferred message probes before a second joins it, in case the first
 	// is poison. It doubles each time.
 	NextProbe time.Duration
-	// WaitBeforeProbe returns how long after its last failure a deferred message may spend the given delivery
-	// on a probe. Nil means immediately.
+	// WaitBeforeProbe returns how long after its last failure a deferred message may spend the
+	// given delivery on a probe. Nil means immediately.
 	WaitBeforeProbe func(delivery uint32) time.Duration
 	// Notify reports the start and end of outages, in order and without the list's lock held.
 	Notify func(Change)
@@ -60,9 +89,9 @@ type entry struct {
 	since   time.Time   // when state was last set
 	waiters []*waiter   // including any delivery that has lost its lock
 	timer   *time.Timer // while deferred
-	group   *group      // nil unless an outage may be to blame
+	group   *group      // nil unless an outage may have caused its failure
 	probe   bool
-	// adopted is true if another replica deferred the message, and will recall it if it is alive.
+	// adopted is true if another replica deferred the message, and will receive it if it is alive.
 	adopted bool
 }
 
@@ -212,7 +241,8 @@ func (l *List) Postpone(m Message, d time.Duration) {
 	l.mu.Lock()
 	defer l.unlock()
 
-	// Only a probe goes back to its due time. The end of an outage still applies to the others.
+	// A message that the end of an outage woke early stays due. One that was woken only to probe
+	// goes back to its due time.
 	if !m.Early || l.entryLocked(m.Sequence).probe {
 		d = max(time.Until(m.Due), d)
 	}
@@ -221,8 +251,8 @@ func (l *List) Postpone(m Message, d time.Duration) {
 	l.scheduleLocked(m, d)
 }
 
-// Adopt schedules a deferred message that a scan found. Another replica may have scheduled it too,
-// and gets a head start of grace.
+// Adopt schedules a deferred message that a scan found. The replica that deferred it may have
+// scheduled it too, and gets a head start of grace.
 func (l *List) Adopt(m Message, grace time.Duration) {
 	l.mu.Lock()
 	defer l.unlock()
@@ -241,8 +271,8 @@ func (l *List) Adopt(m Message, grace time.Duration) {
 	l.adoptLocked(m, grace)
 }
 
-// AdoptAgain returns a message from [List.Next] that another replica has deferred again, like
-// [List.Adopt].
+// AdoptAgain is [List.Adopt] for a message from [List.Next] that another replica has retried and
+// deferred anew.
 func (l *List) AdoptAgain(m Message, grace time.Duration) {
 	l.mu.Lock()
 	defer l.unlock()
@@ -353,8 +383,9 @@ func (l *List) Adopted() int {
 	return n
 }
 
-// Forget removes a message, unless another delivery of it is waiting. That one gets its note back,
-// which the delivery that has ended may have replaced.
+// Forget removes a message, unless another delivery of it is waiting. Suppose that delivery 1 has
+// lost its lock but is still running, and delivery 2 fails and waits. When delivery 1 ends, the
+// entry must stay, with the note of delivery 2.
 func (l *List) Forget(sequence int64) {
 	l.mu.Lock()
 	defer l.unlock()

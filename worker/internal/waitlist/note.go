@@ -58,7 +58,7 @@ func (n Note) Encode() string {
 	return string(text)
 }
 
-// FailedTooLong reports whether the message has failed for longer than a suspected outage excuses.
+// FailedTooLong reports whether the message has been failing for [MaxSuspectedOutage].
 func (n Note) FailedTooLong() bool {
 	return !n.FirstFailure.IsZero() && time.Since(n.FirstFailure) >= MaxSuspectedOutage
 }

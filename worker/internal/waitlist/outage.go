@@ -3,14 +3,14 @@ package waitlist
 import "time"
 
 const (
-	// MaxSuspectedOutage is how long a suspected outage keeps a message from counting as poison. An outage
-	// that the handler reported has no such limit.
+	// MaxSuspectedOutage is how long a suspected outage keeps a message from counting as poison. An
+	// outage that the handler reported has no such limit.
 	MaxSuspectedOutage = 24 * time.Hour
 	// costlyProbeWait is the wait between probes when each failure leaves a claim to an operator.
 	costlyProbeWait = 5 * time.Minute
-	// quiet is how long a scope must go without a success before its outage is reported. Among many
-	// poison messages, outages are suspected and refuted all the time.
-	quiet = time.Minute
+	// reportAfter is how long a scope must go without a success before its outage is reported.
+	// Among many poison messages, outages are suspected and refuted all the time.
+	reportAfter = time.Minute
 	// maxScopes bounds the remembered successes, since handlers choose the names.
 	maxScopes = 10_000
 )
@@ -51,8 +51,8 @@ func (g *group) stop() {
 	}
 }
 
-// Failed records a failed run and returns the updated blame. A probe should keep its lock, so that
-// probing spends no deliveries.
+// Failed records a failed run and returns the updated diagnosis. A probe should keep its lock, so
+// that probing spends no deliveries.
 func (l *List) Failed(n Note) (diagnosis Diagnosis, probe bool) {
 	l.mu.Lock()
 	defer l.unlock()
@@ -138,9 +138,9 @@ func (l *List) startLocked(g *group, detail string) {
 		g.detail = detail
 		g.timer = time.AfterFunc(l.probeWait(g), func() { l.probe(g) })
 
-		g.reportAt = g.since.Add(quiet)
+		g.reportAt = g.since.Add(reportAfter)
 		if g.scope.Dependency != "" { // the handler's word counts at once, unless it has just been refuted
-			g.reportAt = l.successes[g.scope].Add(quiet)
+			g.reportAt = l.successes[g.scope].Add(reportAfter)
 		}
 	}
 
@@ -192,7 +192,7 @@ func (l *List) Succeeded(s Scope, began time.Time) {
 	}
 
 	g.doubts = 0
-	g.reportAt = time.Now().Add(quiet)
+	g.reportAt = time.Now().Add(reportAfter)
 	l.reportEndLocked(g)
 
 	for e := range g.members {
@@ -279,19 +279,21 @@ func (e *entry) endProbe() {
 	}
 }
 
-// nextProbe returns the message that probes next, or nil while one is running. Locked messages take
-// turns. Receiving a deferred one spends a delivery, so it picks the one with the most left.
+// nextProbe returns the message that probes next, or nil while one is running. Locked messages
+// probe in rotation. Receiving a deferred one spends a delivery, so it picks the one with the most
+// left.
 func (g *group) nextProbe(waitBeforeProbe func(uint32) time.Duration) *entry {
 	var oldest, freshest *entry
 	for e := range g.members {
 		switch {
 		case e.probe && (e.state == running || e.state == due):
 			return nil
-		case e.Diagnosis != Outage:
+		case e.Diagnosis != Outage: // it has retries of its own
 		case e.state == locked && (oldest == nil || e.LastFailure.Before(oldest.LastFailure)):
 			oldest = e
 		case e.state != deferred:
 		case waitBeforeProbe != nil && waitBeforeProbe(e.Deliveries) > max(time.Since(e.LastFailure), 0):
+			// It has too few deliveries left to probe again so soon.
 		case freshest == nil || e.Deliveries+e.misses < freshest.Deliveries+freshest.misses:
 			freshest = e
 		}

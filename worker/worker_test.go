@@ -118,6 +118,6 @@ func TestObserver_PanicIsContained(t *testing.T) {
 		require.Len(e, lines, 1, "logged once")
 		require.Contains(e, lines[0]["detail"], "Config.Observer panicked")
 		require.Contains(e, lines[0]["error"], "no metrics of")
-		require.Contains(e, lines[0]["stack"], "observer_test.go")
+		require.Contains(e, lines[0]["stack"], "worker_test.go")
 	})
 }

@@ -57,11 +57,11 @@ var limits = []struct{ item, constants string }{
 
 	{"Hold time of one delivery", "MaxHold"},
 	{"Bodies of the messages that wait under a lock", "maxParkedBytes"},
-	{"Wait for a suspected downstream outage", "waitlist.Patience"},
+	{"Wait for a suspected downstream outage", "waitlist.MaxSuspectedOutage"},
 	{"Store failures of one message while others commit", "ownFailures, ownFailureTime"},
 	{"Wait for a late write", "lateWriteHorizon"},
 	{"Connections for sessions, per replica and source", "maxSessionClients"},
-	{"Turn of a busy session", "sessionTurn"},
+	{"Turn of a busy session", "maxSessionTime"},
 
 	{"Retries of a violated constraint other than a foreign key", "violationTime"},
 	{"Connections that open transactions leave free", "minReserved, maxReserved"},

@@ -16,10 +16,10 @@ func sendBatch(
 	ctx context.Context,
 	conn *connection,
 	b azcosmos.TransactionalBatch,
-	token string,
+	sessionToken string,
 ) (result, []batchResult) {
 	resp, err := conn.container.ExecuteTransactionalBatch(ctx, b,
-		&azcosmos.TransactionalBatchOptions{SessionToken: token})
+		&azcosmos.TransactionalBatchOptions{SessionToken: sessionToken})
 	r := resp.RawResponse
 	if r == nil {
 		return resultOf(opBatch, nil, err), nil
@@ -47,8 +47,10 @@ type batchResult struct {
 func (r batchResult) succeeded() bool { return r.Status/100 == 2 }
 func (r batchResult) failed() bool    { return r.Status >= http.StatusBadRequest }
 
-// refused reports whether the operation failed itself, and not because another one did.
-func (r batchResult) refused() bool { return r.failed() && r.Status != http.StatusFailedDependency }
+// failedItself reports whether the operation failed itself, and not because another one did.
+func (r batchResult) failedItself() bool {
+	return r.failed() && r.Status != http.StatusFailedDependency
+}
 
 // response derives one operation's response from the batch response.
 func (r batchResult) response(overall response) response {
@@ -69,7 +71,7 @@ var failurePriority = [...]class{
 	tooLarge,
 	partitionFull,
 	misconfigured,
-	rejected,
+	clientError,
 	unexpected,
 }
 

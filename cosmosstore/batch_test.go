@@ -36,7 +36,7 @@ func TestClassifyBatch_UsesOperationStatus(t *testing.T) {
 		{"record conflict outranks throttled line", 207, []int{409, 429}, 2, exists, 0},
 		{"throttled line outranks line conflict", 207, []int{424, 429, 409}, 3, unavailable, 1},
 		{"line failed inside the service", 207, []int{424, 500}, 2, ambiguous, 1},
-		{"line rejected", 207, []int{424, 400}, 2, rejected, 1},
+		{"line rejected", 207, []int{424, 400}, 2, clientError, 1},
 		{"200 without results", 200, nil, 3, unexpected, 0},
 		{"fewer results than operations", 200, []int{201, 201}, 3, unexpected, 0},
 		{"more results than operations", 200, []int{201, 201, 201}, 2, unexpected, 0},

@@ -181,15 +181,15 @@ func (l layout) planPatch(p *planned) error {
 
 // warnOfContentTTL reports an expiry that comes from a change's content. The handler may have
 // copied the member from a message without knowing its meaning.
-func (k *committer) warnOfContentTTL(ctx context.Context) {
-	for _, c := range k.commit.Changes {
-		read, _ := findRead(k.commit.Reads, c.ID)
-		if k.conn.layout.defaultTTL == nil || c.TTL != 0 || !read.ExpiresAt.IsZero() {
+func (cc *commitCall) warnOfContentTTL(ctx context.Context) {
+	for _, c := range cc.commit.Changes {
+		read, _ := findRead(cc.commit.Reads, c.ID)
+		if cc.conn.layout.defaultTTL == nil || c.TTL != 0 || !read.ExpiresAt.IsZero() {
 			continue
 		}
 
 		if ttl, _ := fingerprint.Extract(c.Content, "/"+storable.MemberTTL); valueOf[float64](ttl) > 0 {
-			k.warnOnce(ctx, "a ttl member makes documents expire", Finding{
+			cc.warnOnce(ctx, "a ttl member makes documents expire", Finding{
 				Text: "The content of a change has a top-level ttl, so Cosmos DB will delete the document",
 				Fix:  "Set Change.TTL if that is intended, or remove the member.",
 			})

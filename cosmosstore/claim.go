@@ -71,7 +71,7 @@ func decodeSteps(members []stepMember) (steps []worker.Step) {
 
 // Claim implements [worker.Store] with one create or replace.
 func (s *Store) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
-	return s.execute(ctx, &committer{commit: c, state: stateClaimed})
+	return s.execute(ctx, &commitCall{commit: c, state: stateClaimed})
 }
 
 // claim decodes a claim. Expiry uses only the service's clock; if now is unknown, only a zero lease
@@ -95,9 +95,9 @@ func (d document) claim(request map[string]json.RawMessage, now time.Time) *work
 	return c
 }
 
-// resolveRecord handles the record that a lookup found, which may be nil. If it is this attempt's
+// handleExisting handles the record that a lookup found, which may be nil. If it is this attempt's
 // claim or a released one, the plan is revised to replace it.
-func (k *committer) resolveRecord(ctx context.Context, r *worker.Record) (*worker.Outcome, error) {
+func (cc *commitCall) handleExisting(ctx context.Context, r *worker.Record) (*worker.Outcome, error) {
 	switch {
 	case r == nil:
 		return nil, nil
@@ -105,19 +105,19 @@ func (k *committer) resolveRecord(ctx context.Context, r *worker.Record) (*worke
 		return &worker.Outcome{Existing: r}, nil
 	}
 
-	c := k.commit.Claim
-	own := r.Attempt == k.commit.Attempt
-	claims := k.state == stateClaimed
+	c := cc.commit.Claim
+	own := r.Attempt == cc.commit.Attempt
+	claims := cc.state == stateClaimed
 
 	switch {
 	case c != nil && r.Claim.ETag == c.ETag: // finding the version being replaced proves nothing
 		return nil, nil
-	case own && claims && k.isStored(r):
+	case own && claims && cc.isStored(r):
 		return &worker.Outcome{Claim: r.Claim}, nil
 	case own && c != nil && (claims || !r.Claim.Released):
-		return nil, k.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number)
+		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number)
 	case r.Claim.Released && (c == nil || c.ETag == ""):
-		return nil, k.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number+1)
+		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number+1)
 	}
 
 	return &worker.Outcome{Existing: r}, nil
@@ -125,35 +125,35 @@ func (k *committer) resolveRecord(ctx context.Context, r *worker.Record) (*worke
 
 // isStored reports whether r, this attempt's claim, needs no further write. An earlier write may
 // hold other steps, or have used up its lease during an outage.
-func (k *committer) isStored(r *worker.Record) bool {
-	c := k.commit.Claim
+func (cc *commitCall) isStored(r *worker.Record) bool {
+	c := cc.commit.Claim
 	fresh := c.Lease == 0 || !r.Claim.Over && time.Since(r.Claim.Since) < c.Lease/3
 	return fresh && r.Claim.Released == c.Released && r.Claim.Lease == c.Lease &&
 		r.Claim.DeadLettered == c.DeadLettered && r.Claim.OnceOnly == c.OnceOnly && r.Claim.Awaiting == c.Awaiting &&
-		slices.Equal(encodeSteps(r.Steps), encodeSteps(k.commit.Steps))
+		slices.Equal(encodeSteps(r.Steps), encodeSteps(cc.commit.Steps))
 }
 
 // replaceClaim revises the plan to replace this version of the record, or to create it if etag is
 // empty.
-func (k *committer) replaceClaim(ctx context.Context, etag string, number int) error {
+func (cc *commitCall) replaceClaim(ctx context.Context, etag string, number int) error {
 	var claim worker.ClaimRecord
-	if k.commit.Claim != nil {
-		claim = *k.commit.Claim
+	if cc.commit.Claim != nil {
+		claim = *cc.commit.Claim
 	}
 	claim.ETag = etag
 	claim.Number = number
-	k.commit.Claim = &claim
-	return k.makePlan(ctx)
+	cc.commit.Claim = &claim
+	return cc.makePlan(ctx)
 }
 
 // handleLostClaim handles a write that failed on the claim's ETag.
-func (k *committer) handleLostClaim(ctx context.Context) (*worker.Outcome, error) {
-	r, err := k.lookup().record(ctx, []string{inboxRecordID(k.commit.DocumentID)})
+func (cc *commitCall) handleLostClaim(ctx context.Context) (*worker.Outcome, error) {
+	r, err := cc.lookup().record(ctx, []string{inboxRecordID(cc.commit.DocumentID)})
 	switch {
 	case err != nil:
 		return nil, err
 	case r == nil: // the claim was deleted
-		return nil, k.replaceClaim(ctx, "", k.commit.Claim.Number)
+		return nil, cc.replaceClaim(ctx, "", cc.commit.Claim.Number)
 	}
-	return k.resolveRecord(ctx, r)
+	return cc.handleExisting(ctx, r)
 }

@@ -96,9 +96,9 @@ const (
 	partitionFull
 	// misconfigured: nothing can be stored until an operator fixes the configuration.
 	misconfigured
-	// rejected: the request was rejected with an ambiguous status. Reading another document shows
+	// clientError: the request was rejected with an ambiguous status. Reading another document shows
 	// whether the cause is this message or the whole store.
-	rejected
+	clientError
 	// preconditionFailed: an ETag or a patch condition did not match.
 	preconditionFailed
 )
@@ -166,14 +166,14 @@ var statusRules = []statusRule{
 	{writeOperations, http.StatusRequestEntityTooLarge, 0, tooLarge, fixRequestLimit},
 	{writeOperations, http.StatusBadRequest, 1001, misconfigured, fixPartitionKey},
 
-	{nil, http.StatusUnauthorized, 5202, rejected, fixLocalAuth},
-	{writeOperations, http.StatusUnauthorized, 0, rejected, fixReadOnly},
-	{nil, http.StatusUnauthorized, 0, rejected, fixCredential},
-	{nil, http.StatusPaymentRequired, 0, rejected, fixProxy},
-	{nil, http.StatusMethodNotAllowed, 0, rejected, fixProxy},
-	{nil, http.StatusProxyAuthRequired, 0, rejected, fixProxy},
-	{writeOperations, 0, 0, rejected, fixWritesRejected},
-	{nil, 0, 0, rejected, "Look up the status code in the Cosmos DB documentation."},
+	{nil, http.StatusUnauthorized, 5202, clientError, fixLocalAuth},
+	{writeOperations, http.StatusUnauthorized, 0, clientError, fixReadOnly},
+	{nil, http.StatusUnauthorized, 0, clientError, fixCredential},
+	{nil, http.StatusPaymentRequired, 0, clientError, fixProxy},
+	{nil, http.StatusMethodNotAllowed, 0, clientError, fixProxy},
+	{nil, http.StatusProxyAuthRequired, 0, clientError, fixProxy},
+	{writeOperations, 0, 0, clientError, fixWritesRejected},
+	{nil, 0, 0, clientError, "Look up the status code in the Cosmos DB documentation."},
 }
 
 func ruleFor(op operation, resp response) statusRule {

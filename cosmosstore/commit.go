@@ -33,12 +33,12 @@ func (s *Store) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, er
 	if len(c.Documents) > 0 && c.Documents[0].TTL > 0 && !s.opts.InboxRecords {
 		s.checkLifetime(ctx, c.Documents[0])
 	}
-	return s.execute(ctx, &committer{commit: c})
+	return s.execute(ctx, &commitCall{commit: c})
 }
 
-// committer holds the state of one commit across its writes. A method that returns neither an
+// commitCall holds the state of one commit across its writes. A method that returns neither an
 // outcome nor an error asks for another write.
-type committer struct {
+type commitCall struct {
 	store  *Store
 	conn   *connection
 	stats  *requestStats
@@ -49,60 +49,60 @@ type committer struct {
 	// last is the plan's latest write. It is zero before the first.
 	last      writeResult
 	conflicts int
-	// ownReads are documents that the plan depends on and the handler did not read. If one changes,
+	// storeReads are documents that the plan depends on and the handler did not read. If one changes,
 	// the commit is planned again without a new run.
-	ownReads []worker.Read
-	// observed is the latest of them as it is stored.
-	observed readResult
+	storeReads []worker.Read
+	// lastStoreRead is the latest of them as it is stored.
+	lastStoreRead readResult
 	// checksDenied is true once a batch with read checks was forbidden.
 	checksDenied bool
-	// bodyRefused is true once a write with the kept body was too large.
-	bodyRefused bool
+	// omitBody is true once a write with the kept body was too large.
+	omitBody bool
 	// receipt is written with the change, unless it is nil.
 	receipt *receipt
 }
 
-// execute runs a committer on the store's connection and counts its requests.
-func (s *Store) execute(ctx context.Context, k *committer) (worker.Outcome, error) {
-	ctx, k.stats = withRequestStats(ctx)
+// execute runs a commitCall on the store's connection and counts its requests.
+func (s *Store) execute(ctx context.Context, cc *commitCall) (worker.Outcome, error) {
+	ctx, cc.stats = withRequestStats(ctx)
 	conn, err := s.connection(ctx)
 	if err != nil {
 		return worker.Outcome{}, err
 	}
 
-	s.checkTypes(ctx, k.commit.Documents)
+	s.checkTypes(ctx, cc.commit.Documents)
 
-	k.store = s
-	k.conn = conn
-	if err := k.makePlan(ctx); err != nil {
+	cc.store = s
+	cc.conn = conn
+	if err := cc.makePlan(ctx); err != nil {
 		return worker.Outcome{}, err
 	}
 
-	k.warnOfContentTTL(ctx)
+	cc.warnOfContentTTL(ctx)
 
-	run := k.run
-	if k.needsReceipt() {
-		run = k.runWithReceipt
+	run := cc.writeWithRetries
+	if cc.needsReceipt() {
+		run = cc.commitWithReceipt
 	}
 
 	o, err := run(ctx)
 	if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
-		u.Ambiguous = k.stats.unconfirmedWrites > 0 // an earlier write may have succeeded
+		u.Ambiguous = cc.stats.unconfirmedWrites > 0 // an earlier write may have succeeded
 	}
 	if o == nil {
 		o = &worker.Outcome{}
 	}
 
-	o.Unanswered = err != nil && k.stats.unconfirmedWrites > 0
-	o.Calls = k.stats.count
-	o.Charge = k.stats.charge
+	o.Unanswered = err != nil && cc.stats.unconfirmedWrites > 0
+	o.Calls = cc.stats.count
+	o.Charge = cc.stats.charge
 	return *o, err
 }
 
 // run writes the plan until it has an outcome. A revised plan is written immediately and does not
 // count as a retry.
-func (k *committer) run(ctx context.Context) (*worker.Outcome, error) {
-	marked, err := k.marker(ctx)
+func (cc *commitCall) writeWithRetries(ctx context.Context) (*worker.Outcome, error) {
+	marked, err := cc.marker(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -110,175 +110,175 @@ func (k *committer) run(ctx context.Context) (*worker.Outcome, error) {
 		return &worker.Outcome{Existing: marked}, nil
 	}
 
-	for tries := 0; tries < maxTries && !k.last.expired; {
-		if tries > 0 && !k.planIsNew() && !backoff.Sleep(ctx, k.retryDelay(tries)) {
+	for tries := 0; tries < maxTries && !cc.last.outOfTime; {
+		if tries > 0 && !cc.planIsUnsent() && !backoff.Sleep(ctx, cc.retryDelay(tries)) {
 			break
 		}
-		if o, err := k.try(ctx); o != nil || err != nil {
+		if o, err := cc.tryWrite(ctx); o != nil || err != nil {
 			return o, err
 		}
-		if !k.planIsNew() {
+		if !cc.planIsUnsent() {
 			tries++
 		}
 	}
 
-	return nil, k.exhaustedError(ctx)
+	return nil, cc.exhaustedError(ctx)
 }
 
 // try writes the plan once.
-func (k *committer) try(ctx context.Context) (*worker.Outcome, error) {
-	if k.last.failedOnChange() { // the plan depends on an outdated read
-		k.ownReads = nil
-		if err := k.makePlan(ctx); err != nil {
+func (cc *commitCall) tryWrite(ctx context.Context) (*worker.Outcome, error) {
+	if cc.last.failedOnChange() { // the plan depends on an outdated read
+		cc.storeReads = nil
+		if err := cc.makePlan(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if err := k.resolveVersion(ctx); err != nil {
+	if err := cc.resolveVersion(ctx); err != nil {
 		return nil, err
 	}
-	if r, err := k.observeOtherRecord(ctx); r != nil || err != nil {
+	if r, err := cc.findOtherRecord(ctx); r != nil || err != nil {
 		return &worker.Outcome{Existing: r}, err
 	}
-	if err := k.observeRecord(ctx); err != nil {
+	if err := cc.readOverwrittenRecord(ctx); err != nil {
 		return nil, err
 	}
-	if err := k.observeFences(ctx); err != nil {
+	if err := cc.readFences(ctx); err != nil {
 		return nil, err
 	}
-	if o, err := k.reread(ctx); o != nil || err != nil {
+	if o, err := cc.reread(ctx); o != nil || err != nil {
 		return o, err
 	}
 
-	if len(k.plan.operations) == 0 {
-		return k.successOutcome(), nil
+	if len(cc.plan.operations) == 0 {
+		return cc.successOutcome(), nil
 	}
-	if err := k.saveReplacedReceipt(ctx); err != nil {
+	if err := cc.saveReplacedReceipt(ctx); err != nil {
 		return nil, err
 	}
 
-	k.last = k.store.write(ctx, k.conn, k.plan)
-	if k.last.class != done {
-		return k.handleFailure(ctx)
+	cc.last = cc.store.write(ctx, cc.conn, cc.plan)
+	if cc.last.class != done {
+		return cc.handleFailure(ctx)
 	}
 
-	k.rememberDenial(ctx)
-	return k.successOutcome(), nil
+	cc.rememberChecksDenied(ctx)
+	return cc.successOutcome(), nil
 }
 
 // makePlan plans the commit from its current state.
-func (k *committer) makePlan(ctx context.Context) (err error) {
-	k.last = writeResult{}
-	k.plan, err = k.conn.layout.compose(k.commit, k.state, time.Now())
+func (cc *commitCall) makePlan(ctx context.Context) (err error) {
+	cc.last = writeResult{}
+	cc.plan, err = cc.conn.layout.compose(cc.commit, cc.state, time.Now())
 	if err == nil {
-		err = k.planTombstone()
+		err = cc.planTombstone()
 	}
 	if err == nil {
-		err = k.planRecord()
+		err = cc.planOverwrittenRecord()
 	}
 	if err == nil {
-		err = k.planRecordCopy()
+		err = cc.planRecordCopy()
 	}
 	if m, ok := errors.AsType[*worker.MisconfiguredError](err); ok {
-		err = k.misfit(m)
+		err = cc.incompatibleCommitError(m)
 	}
 
 	fits := true
-	if err == nil && k.state != stateClaimed {
-		fits = k.protect(ctx)
-		k.planReceipt()
+	if err == nil && cc.state != stateClaimed {
+		fits = cc.planReadChecks(ctx)
+		cc.planReceipt()
 	}
 
-	if k.hasLineage() && (!fits || k.plan.size() > storable.MaxBytes) {
-		k.dropLineage()
-		return k.makePlan(ctx)
+	if cc.hasLineage() && (!fits || cc.plan.size() > storable.MaxBytes) {
+		cc.dropLineage()
+		return cc.makePlan(ctx)
 	}
 
 	if err == nil {
-		k.planBody()
+		cc.planBody()
 	}
 	return err
 }
 
-// misfit returns the error for a commit that does not fit the container. A message waits for the
+// incompatibleCommitError returns the error for a commit that does not fit the container. A message waits for the
 // correction, and the store is not ready until then. A request fails alone.
-func (k *committer) misfit(m *worker.MisconfiguredError) error {
-	if k.commit.Request {
+func (cc *commitCall) incompatibleCommitError(m *worker.MisconfiguredError) error {
+	if cc.commit.Request {
 		return &worker.UnstorableError{Reason: reason.NeverStorable, Detail: m.Error(), Cause: m}
 	}
 
-	k.conn.incompatible.Store(m)
+	cc.conn.incompatible.Store(m)
 	return m
 }
 
-func (k *committer) planIsNew() bool { return k.last.class == 0 }
+func (cc *commitCall) planIsUnsent() bool { return cc.last.class == 0 }
 
 // retryDelay returns how long to wait before repeating the last write.
-func (k *committer) retryDelay(tries int) time.Duration {
-	if k.last.class == exists && k.last.op != opBatchChange {
+func (cc *commitCall) retryDelay(tries int) time.Duration {
+	if cc.last.class == exists && cc.last.op != opBatchChange {
 		return conflictDelay
 	}
 	return writeBackoff().Wait(tries - 1)
 }
 
 // successOutcome returns the outcome of a successful write.
-func (k *committer) successOutcome() *worker.Outcome {
-	if k.state == stateClaimed {
-		claim := *k.commit.Claim
-		claim.ETag = k.last.etag
+func (cc *commitCall) successOutcome() *worker.Outcome {
+	if cc.state == stateClaimed {
+		claim := *cc.commit.Claim
+		claim.ETag = cc.last.etag
 		return &worker.Outcome{Claim: &claim}
 	}
-	return &worker.Outcome{Created: k.state == "", Stale: k.state == stateStale, Written: k.snapshot()}
+	return &worker.Outcome{Created: cc.state == "", Stale: cc.state == stateStale, Written: cc.snapshot()}
 }
 
 // handleFailure handles a write that is not known to have succeeded.
-func (k *committer) handleFailure(ctx context.Context) (*worker.Outcome, error) {
-	w := k.last
+func (cc *commitCall) handleFailure(ctx context.Context) (*worker.Outcome, error) {
+	w := cc.last
 	if w.op.inBatch() {
-		k.stats.unconfirmedWrites-- // the response confirms a rollback
+		cc.stats.unconfirmedWrites-- // the response confirms a rollback
 	}
-	if err := k.resolveSkippedVersion(ctx); err != nil || k.planIsNew() {
+	if err := cc.resolveSkippedVersion(ctx); err != nil || cc.planIsUnsent() {
 		return nil, err
 	}
 
 	switch {
-	case k.checksForbidden():
-		k.checksDenied = true
-		return nil, k.makePlan(ctx)
-	case k.bodyMayBeAtFault():
-		k.bodyRefused = true
-		return nil, k.makePlan(ctx)
+	case cc.checksForbidden():
+		cc.checksDenied = true
+		return nil, cc.makePlan(ctx)
+	case cc.bodyMayBeAtFault():
+		cc.omitBody = true
+		return nil, cc.makePlan(ctx)
 	case w.failedOnChange():
-		return k.handleChange(ctx)
+		return cc.handleFailedChange(ctx)
 	case w.class == exists:
-		return k.handleConflict(ctx)
+		return cc.handleConflict(ctx)
 	case w.class == ambiguous, w.class == contended:
 		return nil, nil
 	case w.class != unavailable && w.response.failure != notAtomic:
-		k.store.logUnexpected(ctx, w.result, k.commit.DocumentID)
+		cc.store.logUnexpected(ctx, w.result, cc.commit.DocumentID)
 	}
 
-	blamesMessage := w.class == rejected || w.class == tooLarge || w.class == partitionFull
-	if w.class == unexpected || k.stats.unconfirmedWrites > 0 && blamesMessage {
+	specificToMessage := w.class == clientError || w.class == tooLarge || w.class == partitionFull
+	if w.class == unexpected || cc.stats.unconfirmedWrites > 0 && specificToMessage {
 		// The response is inconclusive or an earlier one was lost, so the commit may exist.
-		r, err := k.lookup().record(ctx, k.plan.recordIDs())
+		r, err := cc.lookup().record(ctx, cc.plan.recordIDs())
 		if w.class == unexpected && isUnconfirmed(err) {
 			return nil, nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		if o, err := k.resolveRecord(ctx, r); o != nil || err != nil || w.class == unexpected || k.planIsNew() {
+		if o, err := cc.handleExisting(ctx, r); o != nil || err != nil || w.class == unexpected || cc.planIsUnsent() {
 			return o, err
 		}
 	}
 
-	return nil, k.permanentError(ctx)
+	return nil, cc.permanentError(ctx)
 }
 
 // lookup returns a reader that is at least as current as the last response.
-func (k *committer) lookup() lookup {
-	return lookup{store: k.store, conn: k.conn, partition: k.plan.partition, documentID: k.commit.DocumentID,
-		token: k.last.response.sessionToken}
+func (cc *commitCall) lookup() lookup {
+	return lookup{store: cc.store, conn: cc.conn, partition: cc.plan.partition, documentID: cc.commit.DocumentID,
+		sessionToken: cc.last.response.sessionToken}
 }
 
 // writeResult is the result of one write.
@@ -290,8 +290,8 @@ type writeResult struct {
 	etag string
 	// results has one entry per batch operation.
 	results []batchResult
-	// expired is true if the operation timed out, which ends the retries.
-	expired bool
+	// outOfTime is true if the operation timed out, which ends the retries.
+	outOfTime bool
 }
 
 // failedOnChange reports whether the batch failed on a change's precondition.
@@ -329,7 +329,7 @@ func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult
 		s.markDamaged(ctx, conn)
 	}
 
-	w.expired = ctx.Err() != nil
+	w.outOfTime = ctx.Err() != nil
 	switch w.class {
 	case done, preconditionFailed, absent:
 		s.pendingProbe.Store(nil)

@@ -81,22 +81,22 @@ func timeoutError(ctx context.Context, op operation, text string) error {
 	return storeError(ctx, result{op, unavailable, response{failure: timedOut, text: text}})
 }
 
-// rejectionError returns the error for a rejected final write. It first probes writes, and reads
+// probeAfterFailure returns the error for a rejected final write. It first probes writes, and reads
 // unless one just succeeded. If both pass, the worker decides whether the message or the store is
 // at fault.
-func (k *committer) rejectionError(ctx context.Context, code, format string, args ...any) error {
+func (cc *commitCall) probeAfterFailure(ctx context.Context, code, format string, args ...any) error {
 	var err error
-	if c := k.last.class; c != exists && c != tooLarge {
-		err = k.store.probe(ctx, k.conn)
+	if c := cc.last.class; c != exists && c != tooLarge {
+		err = cc.store.probe(ctx, cc.conn)
 	}
 	if err == nil {
-		err = k.store.probeWrite(ctx, k.conn, k.last.op.request())
+		err = cc.store.probeWrite(ctx, cc.conn, cc.last.op.request())
 	}
 	if err != nil {
 		return err
 	}
 
-	cause := &resultError{result: k.last.result}
+	cause := &resultError{result: cc.last.result}
 	return &worker.UncertainError{Reason: code, Refused: true, Cause: cause, Detail: fmt.Sprintf(format, args...)}
 }
 
@@ -107,15 +107,15 @@ func uncertain(code string, cause error, format string, args ...any) error {
 }
 
 // permanentError returns the error for a write that is not worth retrying.
-func (k *committer) permanentError(ctx context.Context) error {
-	w, caveat := k.last, ""
-	if k.stats.unconfirmedWrites > 0 {
+func (cc *commitCall) permanentError(ctx context.Context) error {
+	w, caveat := cc.last, ""
+	if cc.stats.unconfirmedWrites > 0 {
 		caveat = " An earlier write got no response and was not found afterwards, so check again whether it was stored."
 	}
-	if w.op == opBatchChange && w.class == rejected {
+	if w.op == opBatchChange && w.class == clientError {
 		// The response names the failed operation, so the failure is specific to this document.
-		k.store.pendingProbe.Store(nil)
-		failed := k.failedOperation()
+		cc.store.pendingProbe.Store(nil)
+		failed := cc.failedOperation()
 		if err := conditionError(failed.Change, w.result, caveat); err != nil {
 			return err
 		}
@@ -126,44 +126,44 @@ func (k *committer) permanentError(ctx context.Context) error {
 			failed.Kind, failed.ID, describeOperations(failed.Operations), w.response, caveat)
 	}
 
-	if inconclusive := w.class == rejected || w.class == tooLarge && !k.plan.large(); !inconclusive {
-		err := k.store.failed(ctx, k.conn, w.result)
+	if inconclusive := w.class == clientError || w.class == tooLarge && !cc.plan.large(); !inconclusive {
+		err := cc.store.failed(ctx, cc.conn, w.result)
 		if u, ok := errors.AsType[*worker.UnstorableError](err); ok {
 			u.Detail += caveat
 		}
 		return err
 	}
 	if w.class == tooLarge {
-		return k.rejectionError(ctx, reason.TooLarge,
+		return cc.probeAfterFailure(ctx, reason.TooLarge,
 			"The store rejected this message's %s as too large (%v), although its %d bytes are within the limit of "+
 				"%d. Raise the request size limit of any proxy or gateway, and try again.%s",
-			w.op, w.response, k.plan.size(), storable.MaxBytes, caveat)
+			w.op, w.response, cc.plan.size(), storable.MaxBytes, caveat)
 	}
 
-	return k.rejectionError(ctx, reason.NeverStorable,
+	return cc.probeAfterFailure(ctx, reason.NeverStorable,
 		"The store rejected this message's %s (%v) but accepts other requests. Look up the status code in the "+
 			"Cosmos DB documentation, fix the cause, and try again.%s",
 		w.op, w.response, caveat)
 }
 
 // exhaustedError returns the error for a commit that has run out of retries or time.
-func (k *committer) exhaustedError(ctx context.Context) error {
-	w := k.last
+func (cc *commitCall) exhaustedError(ctx context.Context) error {
+	w := cc.last
 	switch {
 	case ctx.Err() != nil:
 	case w.failedOnChange():
-		return k.movedError()
+		return cc.movedError()
 	case w.class == exists:
-		return k.unreadConflictError(ctx)
+		return cc.unreadConflictError(ctx)
 	case w.class == unexpected:
-		return k.rejectionError(ctx, reason.NeverStorable,
+		return cc.probeAfterFailure(ctx, reason.NeverStorable,
 			"The store returned an unexpected response to the %s of %d documents (%v) %d times, and they were not "+
 				"found. Check for a proxy that intercepts requests, and try again.",
-			w.op, len(k.plan.operations), w.response, maxTries)
+			w.op, len(cc.plan.operations), w.response, maxTries)
 	}
 
 	// A timeout would hide the status that azcosmos kept retrying, such as 403/3 during a failover.
-	if last := k.stats.last; w.response.failure == timedOut && last.status != 0 {
+	if last := cc.stats.last; w.response.failure == timedOut && last.status != 0 {
 		w.response.text = fmt.Sprintf("timed out; the last response was %v", last)
 		w.response.retryAfter = last.retryAfter
 	}
@@ -173,9 +173,9 @@ func (k *committer) exhaustedError(ctx context.Context) error {
 
 // unreadConflictError returns the error for a rejected create whose conflicting document cannot be
 // found.
-func (k *committer) unreadConflictError(ctx context.Context) error {
-	id, unique := k.failedOperation().ID, k.conn.layout.uniqueKeys
-	err := k.rejectionError(ctx, reason.ConflictUnread,
+func (cc *commitCall) unreadConflictError(ctx context.Context) error {
+	id, unique := cc.failedOperation().ID, cc.conn.layout.uniqueKeys
+	err := cc.probeAfterFailure(ctx, reason.ConflictUnread,
 		"Creating document %q returned a conflict, but the document was not found. It may have just expired, or a "+
 			"replica is lagging. Nothing was stored. Wait, check whether it exists, and try again.", id)
 	if u, ok := errors.AsType[*worker.UncertainError](err); ok && len(unique) > 0 {
@@ -183,7 +183,7 @@ func (k *committer) unreadConflictError(ctx context.Context) error {
 			"Document %q violates a unique key of the container (%s): another document, possibly from the same "+
 				"message, has the same values. Nothing was stored. Delete that document or use a container "+
 				"without unique keys, and try again.",
-			id, k.conn.layout.describeUniqueKeys())
+			id, cc.conn.layout.describeUniqueKeys())
 	}
 	return err
 }

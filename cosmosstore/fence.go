@@ -68,22 +68,22 @@ func (l layout) fenceWrites(partition string, changes []worker.Change, reads []w
 	return writes
 }
 
-// observeFences makes the plan depend on the fences of the expiring documents that it only read. It
+// readFences makes the plan depend on the fences of the expiring documents that it only read. It
 // must precede their reread.
-func (k *committer) observeFences(ctx context.Context) error {
-	known := len(k.ownReads)
-	for _, read := range k.plan.rereads {
-		if !k.mayCheck() || !k.conn.layout.expires(read.Content) {
+func (cc *commitCall) readFences(ctx context.Context) error {
+	known := len(cc.storeReads)
+	for _, read := range cc.plan.rereads {
+		if !cc.mayCheck() || !cc.conn.layout.expires(read.Content) {
 			continue
 		}
-		if _, err := k.observe(ctx, fenceID(read.ID)); err != nil {
+		if _, err := cc.dependOn(ctx, fenceID(read.ID)); err != nil {
 			return err
 		}
 	}
 
-	if len(k.ownReads) == known {
+	if len(cc.storeReads) == known {
 		return nil
 	}
 
-	return k.makePlan(ctx)
+	return cc.makePlan(ctx)
 }

@@ -71,12 +71,12 @@ func (g *group) Add(ctx context.Context, c worker.Commit) *worker.Snapshot {
 	}
 
 	next.makePlan(single.partition)
-	k := committer{store: g.store, conn: conn, commit: c, plan: next.plan}
-	if next.plan.checkBounds(true) != nil || next.plan.checked && !k.mayCheck() {
+	cc := commitCall{store: g.store, conn: conn, commit: c, plan: next.plan}
+	if next.plan.checkBounds(true) != nil || next.plan.checked && !cc.mayCheck() {
 		return nil
 	}
 
-	k.warnOfContentTTL(ctx)
+	cc.warnOfContentTTL(ctx)
 	*g = next
 	return &worker.Snapshot{Documents: g.pending}
 }
@@ -175,7 +175,7 @@ func (g *group) makePlan(partition string) {
 	g.plan = plan{partition: partition, operations: slices.Concat(g.creates, g.changes), records: len(g.creates)}
 
 	for _, read := range g.reads {
-		if storable.IDProblem(read.ID) == "" && !g.plan.bind(read) { // an invalid id is always absent
+		if storable.IDProblem(read.ID) == "" && !g.plan.conditionOn(read) { // an invalid id is always absent
 			g.plan.operations = append(g.plan.operations, g.conn.layout.checksOf(partition, read)...)
 			g.plan.checked = true
 		}
@@ -202,9 +202,9 @@ func (g *group) Commit(ctx context.Context) (worker.Outcome, error) {
 	outcome := worker.Outcome{Calls: stats.count, Charge: stats.charge}
 
 	if w.class == done {
-		k := committer{conn: g.conn, commit: worker.Commit{Reads: g.reads}, plan: g.plan, last: w}
+		cc := commitCall{conn: g.conn, commit: worker.Commit{Reads: g.reads}, plan: g.plan, last: w}
 		outcome.Created = true
-		outcome.Written = k.snapshot()
+		outcome.Written = cc.snapshot()
 		return outcome, nil
 	}
 

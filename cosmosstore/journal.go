@@ -85,7 +85,7 @@ func (l *Journal) create(ctx context.Context, partition, id string, content work
 	ctx, stats := withRequestStats(ctx)
 
 	// The ID is unique, so a conflict can only be with an earlier attempt of this write.
-	_, err = (&committer{store: l.store, conn: conn, stats: stats, plan: p}).run(ctx)
+	_, err = (&commitCall{store: l.store, conn: conn, stats: stats, plan: p}).writeWithRetries(ctx)
 	return err
 }
 

@@ -58,15 +58,15 @@ func (l lookup) marker(ctx context.Context) (*worker.Record, error) {
 		return nil, nil
 	}
 
-	return l.complete(ctx, found)
+	return l.recordFrom(ctx, found)
 }
 
 // marker returns the marker that precludes this commit, or nil. Reading before the write is not a
 // race, because markers are no longer written.
-func (k *committer) marker(ctx context.Context) (*worker.Record, error) {
-	claimed := k.commit.Claim != nil && k.commit.Claim.ETag != "" // checked when the claim was created
-	if claimed || k.plan.records == 0 {
+func (cc *commitCall) marker(ctx context.Context) (*worker.Record, error) {
+	claimed := cc.commit.Claim != nil && cc.commit.Claim.ETag != "" // checked when the claim was created
+	if claimed || cc.plan.records == 0 {
 		return nil, nil
 	}
-	return k.lookup().marker(ctx)
+	return cc.lookup().marker(ctx)
 }

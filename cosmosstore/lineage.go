@@ -9,14 +9,16 @@ import (
 const nearLimit = storable.MaxBytes - 8<<10
 
 // hasLineage reports whether the record has members that only inform operators.
-func (k *committer) hasLineage() bool { return k.commit.SessionID != "" || !k.commit.Lineage.IsZero() }
+func (cc *commitCall) hasLineage() bool {
+	return cc.commit.SessionID != "" || !cc.commit.Lineage.IsZero()
+}
 
 // dropLineage removes those members. They must never be the reason why a commit is too large.
-func (k *committer) dropLineage() {
-	k.commit.Lineage = worker.Lineage{}
-	k.commit.SessionID = ""
-	if k.receipt != nil {
-		k.receipt = k.newReceipt()
+func (cc *commitCall) dropLineage() {
+	cc.commit.Lineage = worker.Lineage{}
+	cc.commit.SessionID = ""
+	if cc.receipt != nil {
+		cc.receipt = cc.newReceipt()
 	}
 }
 

@@ -17,11 +17,11 @@ import (
 
 // lookup reads the documents of one message.
 type lookup struct {
-	store      *Store
-	conn       *connection
-	partition  string
-	documentID string
-	token      string // optional session token that reads must have reached
+	store        *Store
+	conn         *connection
+	partition    string
+	documentID   string
+	sessionToken string // optional session token that reads must have reached
 	// primaryFirst is true if the inbox record is probably absent, which only the primary can tell.
 	primaryFirst bool
 }
@@ -160,11 +160,11 @@ func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error
 		case readErr != nil && found.attempt() == "": // an ordinary document cannot stand in for it
 		case found.document != nil:
 			l.store.pendingProbe.Store(nil)
-			l.token = found.response.sessionToken
+			l.sessionToken = found.response.sessionToken
 			if stringOf(found.document[storable.MemberType]) == storable.TypeOutbox {
 				return l.recordOfOutbox(ctx, found, slices.Concat(ids[:i], ids[i+1:]))
 			}
-			return l.complete(ctx, found)
+			return l.recordFrom(ctx, found)
 		}
 	}
 
@@ -201,7 +201,7 @@ func (l lookup) recordOfOutbox(ctx context.Context, outbox readResult, ids []str
 	if err != nil || r != nil && r.Attempt == outbox.attempt() {
 		return r, err
 	}
-	return l.complete(ctx, outbox)
+	return l.recordFrom(ctx, outbox)
 }
 
 func isUncertain(err error) bool {
@@ -209,8 +209,8 @@ func isUncertain(err error) bool {
 	return ok
 }
 
-// complete adds the content and the missing parts to a record.
-func (l lookup) complete(ctx context.Context, found readResult) (*worker.Record, error) {
+// recordFrom adds the content and the missing parts to a record.
+func (l lookup) recordFrom(ctx context.Context, found readResult) (*worker.Record, error) {
 	// Another call may have stopped the store since this one began, after writing this very record.
 	if err := l.store.stopError(ctx); err != nil {
 		return nil, err

@@ -45,8 +45,8 @@ func (s *Store) CreateManifest(ctx context.Context, n int, entry []byte) error {
 	create := planned{Change: worker.Change{Kind: changeCreate, ID: id}, body: d.encode()}
 
 	ctx, stats := withRequestStats(ctx)
-	k := &committer{store: s, conn: conn, stats: stats, plan: plan{partition: id, operations: []planned{create}}}
-	_, err = k.run(ctx)
+	cc := &commitCall{store: s, conn: conn, stats: stats, plan: plan{partition: id, operations: []planned{create}}}
+	_, err = cc.writeWithRetries(ctx)
 	return err
 }
 

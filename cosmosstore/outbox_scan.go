@@ -120,11 +120,11 @@ func (s *outboxScan) queryEachRange(ctx context.Context, gatewayErr error) error
 // query yields the outboxes of one partition key range, or of all if rangeID is empty. Pages may be
 // empty; only a missing continuation token ends the results.
 func (s *outboxScan) query(ctx context.Context, rangeID string) error {
-	var token *string
+	var continuation *string
 	for {
-		page, next, err := s.store.outboxPage(ctx, rangeID, token)
+		page, next, err := s.store.outboxPage(ctx, rangeID, continuation)
 		for n := 1; n < pageAttempts && isTransient(ctx, err) && backoff.Sleep(ctx, pageRetryDelay); n++ {
-			page, next, err = s.store.outboxPage(ctx, rangeID, token)
+			page, next, err = s.store.outboxPage(ctx, rangeID, continuation)
 		}
 		if err != nil {
 			return err
@@ -141,12 +141,12 @@ func (s *outboxScan) query(ctx context.Context, rangeID string) error {
 		if next == nil || s.stopped {
 			return nil
 		}
-		token = next
+		continuation = next
 	}
 }
 
 // outboxPage reads one page and returns the continuation token of the next.
-func (s *Store) outboxPage(ctx context.Context, rangeID string, token *string) ([]worker.Unsent, *string, error) {
+func (s *Store) outboxPage(ctx context.Context, rangeID string, continuation *string) ([]worker.Unsent, *string, error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 
@@ -158,7 +158,7 @@ func (s *Store) outboxPage(ctx context.Context, rangeID string, token *string) (
 		ctx = policy.WithHTTPHeader(ctx, http.Header{headerRangeID: {rangeID}})
 	}
 
-	options := &azcosmos.QueryOptions{PageSizeHint: outboxPageSize, ContinuationToken: token}
+	options := &azcosmos.QueryOptions{PageSizeHint: outboxPageSize, ContinuationToken: continuation}
 	page, err := conn.container.NewQueryItemsPager(outboxQuery, azcosmos.NewPartitionKey(), options).NextPage(ctx)
 	if err != nil {
 		return nil, nil, s.failed(ctx, conn, resultOf(opQuery, nil, err))

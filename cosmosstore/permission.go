@@ -49,7 +49,7 @@ func (s *Store) MissingPermissions(ctx context.Context) ([]Permission, error) {
 		case allowed:
 		case r.response.failure == notAtomic:
 			notRolledBack = cmp.Or(notRolledBack, storeError(ctx, r))
-		case r.class == misconfigured, r.class == rejected, r.response.status == http.StatusNotImplemented:
+		case r.class == misconfigured, r.class == clientError, r.response.status == http.StatusNotImplemented:
 			missing = append(missing, p)
 		default:
 			r.op = operation("trial " + p)
@@ -98,12 +98,12 @@ func tryPermission(ctx context.Context, conn *connection, p Permission) (r resul
 			deleteTrial(ctx, conn, id)), false
 	}
 
-	refused := slices.IndexFunc(results, batchResult.refused)
-	if refused < 0 {
+	failed := slices.IndexFunc(results, batchResult.failedItself)
+	if failed < 0 {
 		return r, false
 	}
 
-	r.response = results[refused].response(r.response)
+	r.response = results[failed].response(r.response)
 	r.class = classify(opBatchChange, r.response)
 	return r, r.class == absent || r.class == exists
 }

@@ -34,7 +34,7 @@ func (l lookup) current(ctx context.Context, id string) (readResult, error) {
 		return readResult{}, nil
 	case l.batchesDenied(ctx, found):
 		return l.get(ctx, id)
-	case found.class == rejected:
+	case found.class == clientError:
 		return readResult{}, l.primaryError(ctx, id, found)
 	}
 
@@ -45,15 +45,15 @@ func (l lookup) current(ctx context.Context, id string) (readResult, error) {
 // if absent. It may be outdated, so use [lookup.current] for anything that changes.
 func (l lookup) get(ctx context.Context, id string) (readResult, error) {
 	found := l.read(ctx, id)
-	if found.class == rejected && found.response.status == http.StatusBadRequest && l.token != "" {
-		l.token = "" // the gateway may not understand the token
+	if found.class == clientError && found.response.status == http.StatusBadRequest && l.sessionToken != "" {
+		l.sessionToken = "" // the gateway may not understand the token
 		found = l.read(ctx, id)
 	}
 
 	switch found.class {
 	case done:
 		return found, nil
-	case absent, lagging, unexpected, rejected:
+	case absent, lagging, unexpected, clientError:
 		return l.atPrimary(ctx, id, found)
 	}
 
@@ -85,7 +85,7 @@ func (l lookup) atPrimary(ctx context.Context, id string, replica readResult) (r
 }
 
 func (l lookup) readPrimary(ctx context.Context, id string) readResult {
-	l.token = ""
+	l.sessionToken = ""
 	found := l.readBatch(ctx, []string{id})[0]
 	if found.class == done || found.class == absent {
 		l.store.primaryReadable.Store(true)
@@ -102,7 +102,7 @@ func (l lookup) probePrimary(ctx context.Context) readResult {
 // at all, as with a read-only key. Replicas are then the only source. Once a primary read has
 // succeeded, a denial is a failure and must not silently weaken reads.
 func (l lookup) batchesDenied(ctx context.Context, primary readResult) bool {
-	denied := func(r readResult) bool { return r.class == misconfigured || r.class == rejected }
+	denied := func(r readResult) bool { return r.class == misconfigured || r.class == clientError }
 	return denied(primary) && !l.store.primaryReadable.Load() && denied(l.probePrimary(ctx))
 }
 

@@ -62,7 +62,7 @@ func (s *Store) probeWrite(ctx context.Context, conn *connection, op operation) 
 
 	s.requireProbe(op)
 	switch classify(opCreate, r.response) {
-	case misconfigured, rejected, tooLarge:
+	case misconfigured, clientError, tooLarge:
 		r.class = misconfigured
 	default:
 		r.class = unavailable // a probe cannot succeed, conflict or fill a partition

@@ -34,8 +34,8 @@ func (l lookup) read(ctx context.Context, id string) readResult {
 	ctx, cancel := limitOperation(ctx)
 	defer cancel()
 	opts := &azcosmos.ItemOptions{}
-	if l.token != "" {
-		opts.SessionToken = &l.token
+	if l.sessionToken != "" {
+		opts.SessionToken = &l.sessionToken
 	}
 	resp, err := l.conn.container.ReadItem(withOperation(ctx, opRead), l.conn.layout.partitionKey(l.partition), id,
 		opts)
@@ -57,7 +57,7 @@ func (l lookup) readBatch(ctx context.Context, ids []string) []readResult {
 		b.ReadItem(id, nil)
 	}
 
-	overall, results := sendBatch(ctx, l.conn, b, l.token)
+	overall, results := sendBatch(ctx, l.conn, b, l.sessionToken)
 	if len(results) != len(ids) {
 		overall.op = opRead
 		overall.class = classify(opReadContainer, overall.response)

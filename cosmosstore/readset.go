@@ -22,71 +22,71 @@ const (
 
 var errReadOutdated = errors.New("cosmosstore: the primary has another version")
 
-// protect makes the plan depend on its reads. A write of a document that was read becomes
+// planReadChecks makes the plan depend on its reads. A write of a document that was read becomes
 // conditional. Any other read needs a check operation or, where that is impossible, a reread. It
 // returns false if the plan must be made again without its lineage, to leave room for the checks.
-func (k *committer) protect(ctx context.Context) (fits bool) {
-	l := k.conn.layout
+func (cc *commitCall) planReadChecks(ctx context.Context) (fits bool) {
+	l := cc.conn.layout
 
 	var checks []planned
 	var fenced []worker.Read
-	reads := slices.Concat(k.commit.Reads, k.ownReads)
+	reads := slices.Concat(cc.commit.Reads, cc.storeReads)
 	for _, read := range reads {
-		if storable.IDProblem(read.ID) != "" || k.plan.bind(read) { // an invalid id is always absent
+		if storable.IDProblem(read.ID) != "" || cc.plan.conditionOn(read) { // an invalid id is always absent
 			continue
 		}
 
-		_, byHandler := findRead(k.commit.Reads, read.ID)
+		_, byHandler := findRead(cc.commit.Reads, read.ID)
 		if byHandler {
-			k.plan.rereads = append(k.plan.rereads, read)
+			cc.plan.rereads = append(cc.plan.rereads, read)
 		}
 		if byHandler && l.expires(read.Content) {
 			fenced = append(fenced, read)
 		} else {
-			checks = append(checks, l.checksOf(k.plan.partition, read)...)
+			checks = append(checks, l.checksOf(cc.plan.partition, read)...)
 		}
 	}
 
-	checks = append(checks, l.fenceWrites(k.plan.partition, k.commit.Changes, reads)...)
-	if len(checks) == 0 || !k.mayCheck() {
+	checks = append(checks, l.fenceWrites(cc.plan.partition, cc.commit.Changes, reads)...)
+	if len(checks) == 0 || !cc.mayCheck() {
 		return true
 	}
 
-	checked := k.plan
+	checked := cc.plan
 	checked.operations = slices.Insert(slices.Clone(checked.operations), checked.records, checks...)
 	checked.rereads = fenced
 	checked.checked = true
 	if checked.checkBounds(true) != nil {
-		if k.hasLineage() && checked.size() > storable.MaxBytes {
+		if cc.hasLineage() && checked.size() > storable.MaxBytes {
 			return false
 		}
 
-		k.warnOnce(ctx, weakerIsolation, Finding{
+		cc.warnOnce(ctx, weakerIsolation, Finding{
 			Text: "The reads and writes of a message exceed one transaction",
 			Fix:  "Read fewer documents, or use worker.ReadUnprotected.",
 		})
 		return true
 	}
 
-	k.plan = checked
+	cc.plan = checked
 	return true
 }
 
 const weakerIsolation = "reads are validated before the commit instead of in it"
 
 // mayCheck reports whether the plan can and should have check operations.
-func (k *committer) mayCheck() bool {
-	l := k.conn.layout
-	createOnly := !l.inboxRecords && len(k.commit.Changes) == 0
-	denied := k.checksDenied || time.Now().UnixNano() < k.conn.checksDeniedUntil.Load()
+func (cc *commitCall) mayCheck() bool {
+	l := cc.conn.layout
+	createOnly := !l.inboxRecords && len(cc.commit.Changes) == 0
+	denied := cc.checksDenied || time.Now().UnixNano() < cc.conn.checksDeniedUntil.Load()
 
 	// A stale commit changes nothing, so a reread orders it just as well.
-	return k.state == "" && len(k.plan.operations) > 0 && !createOnly && !denied && !l.byID()
+	return cc.state == "" && len(cc.plan.operations) > 0 && !createOnly && !denied && !l.byID()
 }
 
-// bind makes the plan's write of a document conditional on read. It returns false if there is no
+// conditionOn makes the plan's write of a document conditional on read. It returns false if there is no
 // write that can carry the condition.
-func (p *plan) bind(read worker.Read) bool {
+func (p *plan) conditionOn(read worker.Read) bool {
 	i := slices.IndexFunc(p.operations, func(o planned) bool { return o.ID == read.ID })
 	if i < 0 {
 		return false
@@ -132,34 +132,34 @@ func (l layout) checksOf(partition string, read worker.Read) []planned {
 }
 
 // checksForbidden reports whether the role may have rejected the last write for its checks alone.
-func (k *committer) checksForbidden() bool {
-	return k.plan.checked && k.last.class == misconfigured && k.last.response.status == http.StatusForbidden
+func (cc *commitCall) checksForbidden() bool {
+	return cc.plan.checked && cc.last.class == misconfigured && cc.last.response.status == http.StatusForbidden
 }
 
-// rememberDenial spares later commits a rejected batch, once a batch without checks has succeeded.
-func (k *committer) rememberDenial(ctx context.Context) {
-	if !k.checksDenied {
+// rememberChecksDenied spares later commits a rejected batch, once a batch without checks has succeeded.
+func (cc *commitCall) rememberChecksDenied(ctx context.Context) {
+	if !cc.checksDenied {
 		return
 	}
 
-	k.conn.checksDeniedUntil.Store(time.Now().Add(checksDeniedFor).UnixNano())
-	k.warnOnce(ctx, weakerIsolation, Finding{
+	cc.conn.checksDeniedUntil.Store(time.Now().Add(checksDeniedFor).UnixNano())
+	cc.warnOnce(ctx, weakerIsolation, Finding{
 		Text: "The role does not permit the patch, upsert and delete operations that validate reads",
 		Fix:  "Assign Cosmos DB Built-in Data Contributor for serializable isolation.",
 	})
 }
 
 // warnOnce logs a finding once for each time that the container is read.
-func (k *committer) warnOnce(ctx context.Context, message string, f Finding) {
-	if _, logged := k.conn.warned.LoadOrStore(f.Text, true); !logged {
-		k.store.warn(ctx, message, f)
+func (cc *commitCall) warnOnce(ctx context.Context, message string, f Finding) {
+	if _, logged := cc.conn.warned.LoadOrStore(f.Text, true); !logged {
+		cc.store.warn(ctx, message, f)
 	}
 }
 
 // reread validates the reads that the batch does not.
-func (k *committer) reread(ctx context.Context) (*worker.Outcome, error) {
-	for _, read := range k.plan.rereads {
-		found, err := k.lookup().current(ctx, read.ID)
+func (cc *commitCall) reread(ctx context.Context) (*worker.Outcome, error) {
+	for _, read := range cc.plan.rereads {
+		found, err := cc.lookup().current(ctx, read.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -168,7 +168,7 @@ func (k *committer) reread(ctx context.Context) (*worker.Outcome, error) {
 		}
 
 		// An earlier write of this commit may have succeeded without a response.
-		record, err := k.lookup().record(ctx, k.plan.recordIDs())
+		record, err := cc.lookup().record(ctx, cc.plan.recordIDs())
 		if err != nil {
 			return nil, err
 		}
@@ -183,13 +183,13 @@ func (k *committer) reread(ctx context.Context) (*worker.Outcome, error) {
 
 // snapshot returns the read set as the last write left it. It omits documents that expire, and
 // those whose content only the service knows.
-func (k *committer) snapshot() *worker.Snapshot {
+func (cc *commitCall) snapshot() *worker.Snapshot {
 	var documents []worker.Read
-	for i, result := range k.last.results {
-		o := k.plan.operations[i]
-		read, ok := findRead(k.commit.Reads, o.ID)
+	for i, result := range cc.last.results {
+		o := cc.plan.operations[i]
+		read, ok := findRead(cc.commit.Reads, o.ID)
 		switch {
-		case !ok, result.ETag == "", k.conn.layout.defaultLifetime() > 0:
+		case !ok, result.ETag == "", cc.conn.layout.defaultLifetime() > 0:
 			continue
 		case o.Content != nil:
 			read.Content = valueOf[document](o.body).state(o.body)

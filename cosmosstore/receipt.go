@@ -39,17 +39,17 @@ func (l layout) usesReceipts() bool { return l.byID() && len(l.paths) == 1 }
 
 // needsReceipt reports whether the commit needs an inbox record that its partition cannot hold. A
 // version already makes a repeat stale.
-func (k *committer) needsReceipt() bool {
-	c := k.commit
-	return c.ImpliedRecord && c.Version == nil && k.state == "" && len(c.Changes) == 1 && k.conn.layout.usesReceipts()
+func (cc *commitCall) needsReceipt() bool {
+	c := cc.commit
+	return c.ImpliedRecord && c.Version == nil && cc.state == "" && len(c.Changes) == 1 && cc.conn.layout.usesReceipts()
 }
 
-// runWithReceipt is [committer.run] for a commit that needs a receipt.
-func (k *committer) runWithReceipt(ctx context.Context) (*worker.Outcome, error) {
-	l := k.lookup()
-	change := k.commit.Changes[0]
-	reads := k.commit.Reads
-	k.receipt = k.newReceipt()
+// commitWithReceipt is [commitCall.writeWithRetries] for a commit that needs a receipt.
+func (cc *commitCall) commitWithReceipt(ctx context.Context) (*worker.Outcome, error) {
+	l := cc.lookup()
+	change := cc.commit.Changes[0]
+	reads := cc.commit.Reads
+	cc.receipt = cc.newReceipt()
 
 	for range maxTries {
 		target, record, err := l.findReceipt(ctx)
@@ -61,8 +61,8 @@ func (k *committer) runWithReceipt(ctx context.Context) (*worker.Outcome, error)
 		}
 
 		// A patch adds the receipt to a document whose size the plan does not show.
-		if k.hasLineage() && target.size()+k.plan.size() > nearLimit {
-			k.dropLineage()
+		if cc.hasLineage() && target.size()+cc.plan.size() > nearLimit {
+			cc.dropLineage()
 		}
 
 		read, wasRead := findRead(reads, change.ID)
@@ -74,12 +74,12 @@ func (k *committer) runWithReceipt(ctx context.Context) (*worker.Outcome, error)
 		case change.Kind == worker.ChangePatch && target.document == nil:
 			return nil, storable.TargetMissing(change.ID)
 		case !wasRead: // the write may replace only the receipt that was just saved
-			k.commit.Reads = append(slices.Clip(reads),
-				worker.Read{ID: change.ID, State: k.conn.layout.stateOf(target)})
+			cc.commit.Reads = append(slices.Clip(reads),
+				worker.Read{ID: change.ID, State: cc.conn.layout.stateOf(target)})
 		}
 
 		// A failed ETag may be due to this attempt's own write, so look for the receipt again.
-		o, err := k.writeWithReceipt(ctx, l)
+		o, err := cc.writeWithReceipt(ctx, l)
 		if _, moved := errors.AsType[*worker.StateMovedError](err); !moved ||
 			errors.Is(err, worker.ErrConditionFailed) {
 			return o, err
@@ -89,32 +89,32 @@ func (k *committer) runWithReceipt(ctx context.Context) (*worker.Outcome, error)
 	return nil, &worker.StateMovedError{Document: change.ID, Cause: errReadOutdated}
 }
 
-func (k *committer) newReceipt() *receipt {
-	request := requestOf(k.commit, "", time.Now())
-	request.addRecord(k.commit, "")
+func (cc *commitCall) newReceipt() *receipt {
+	request := requestOf(cc.commit, "", time.Now())
+	request.addRecord(cc.commit, "")
 
 	return &receipt{
-		Document: k.commit.DocumentID,
+		Document: cc.commit.DocumentID,
 		Request:  encoded(request),
-		Deleted:  k.commit.Changes[0].Kind == worker.ChangeDelete,
+		Deleted:  cc.commit.Changes[0].Kind == worker.ChangeDelete,
 	}
 }
 
 // writeWithReceipt applies the change and saves its receipt. Saving it before the message is
 // completed protects it from writers that replace the whole document.
-func (k *committer) writeWithReceipt(ctx context.Context, l lookup) (*worker.Outcome, error) {
-	if err := k.makePlan(ctx); err != nil {
+func (cc *commitCall) writeWithReceipt(ctx context.Context, l lookup) (*worker.Outcome, error) {
+	if err := cc.makePlan(ctx); err != nil {
 		return nil, err
 	}
 
-	o, err := k.run(ctx)
+	o, err := cc.writeWithRetries(ctx)
 	if err == nil && o.Existing != nil {
 		return o, nil
 	}
 	if err == nil {
-		err = l.saveReceipt(ctx, *k.receipt)
+		err = l.saveReceipt(ctx, *cc.receipt)
 	}
-	if err == nil && k.receipt.Deleted {
+	if err == nil && cc.receipt.Deleted {
 		_, err = l.live(ctx, l.partition)
 	}
 	if err != nil {
@@ -125,22 +125,22 @@ func (k *committer) writeWithReceipt(ctx context.Context, l lookup) (*worker.Out
 }
 
 // planReceipt adds the commit's receipt, if it has one, to its change.
-func (k *committer) planReceipt() {
-	if k.receipt == nil || len(k.plan.operations) == 0 { // deleting an absent document writes nothing
+func (cc *commitCall) planReceipt() {
+	if cc.receipt == nil || len(cc.plan.operations) == 0 { // deleting an absent document writes nothing
 		return
 	}
 
-	o := &k.plan.operations[0]
-	patch := setMember(o.ID, memberReceipt, k.receipt)
+	o := &cc.plan.operations[0]
+	patch := setMember(o.ID, memberReceipt, cc.receipt)
 	switch o.Kind {
 	case worker.ChangePatch:
-		k.plan.operations = append(k.plan.operations, patch)
+		cc.plan.operations = append(cc.plan.operations, patch)
 	case worker.ChangeDelete:
 		patch.ETag = o.ETag
 		*o = patch
 	default:
 		members := valueOf[document](o.body)
-		members[memberReceipt] = encoded(k.receipt)
+		members[memberReceipt] = encoded(cc.receipt)
 		o.body = members.encodeLike(o.body)
 	}
 }
@@ -150,13 +150,13 @@ func (k *committer) planReceipt() {
 //
 // A write without an ETag stays a single request. It erases the effect along with the receipt, so a
 // repeat leaves the document as if the message had come after that write.
-func (k *committer) saveReplacedReceipt(ctx context.Context) error {
-	o, l := k.plan.operations[0], k.lookup()
-	if !k.conn.layout.usesReceipts() || k.receipt != nil || o.ETag == "" || o.Kind == worker.ChangePatch {
+func (cc *commitCall) saveReplacedReceipt(ctx context.Context) error {
+	o, l := cc.plan.operations[0], cc.lookup()
+	if !cc.conn.layout.usesReceipts() || cc.receipt != nil || o.ETag == "" || o.Kind == worker.ChangePatch {
 		return nil
 	}
 
-	target := k.observed
+	target := cc.lastStoreRead
 	if target.etag() != o.ETag { // the handler has read it, and does not see receipts
 		var err error
 		if target, err = l.current(ctx, o.ID); err != nil {

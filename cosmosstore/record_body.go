@@ -20,12 +20,12 @@ const maxKeptBody = 256 << 10
 
 // withBody returns p with the body in its separate inbox record, or else with a note that it is too
 // large. It is the last step of planning, so the body takes only the room that is left.
-func (p plan) withBody(body []byte, refused bool) plan {
+func (p plan) withBody(body []byte, omit bool) plan {
 	if p.records == 0 || p.operations[0].name != storable.PartInboxRecord {
 		return p
 	}
 
-	if len(body) <= maxKeptBody && !refused {
+	if len(body) <= maxKeptBody && !omit {
 		kept := p.withRecordMember(memberBody, encoded(append([]byte{}, body...))) // nil would be null
 		if kept.checkBounds(true) == nil {
 			kept.keepsBody = true
@@ -52,16 +52,16 @@ func (p plan) withRecordMember(name string, value json.RawMessage) plan {
 
 // planBody keeps the body if the options ask for it. A claim has none, because every renewal would
 // write it again.
-func (k *committer) planBody() {
-	if k.store.opts.KeepBodies && k.state != stateClaimed {
-		k.plan = k.plan.withBody(k.commit.Body, k.bodyRefused)
+func (cc *commitCall) planBody() {
+	if cc.store.opts.KeepBodies && cc.state != stateClaimed {
+		cc.plan = cc.plan.withBody(cc.commit.Body, cc.omitBody)
 	}
 }
 
 // bodyMayBeAtFault reports whether the last write might fit without the kept body, as when a proxy
 // has a lower limit than the service.
-func (k *committer) bodyMayBeAtFault() bool {
-	return k.plan.keepsBody && (k.last.class == tooLarge || k.last.class == partitionFull)
+func (cc *commitCall) bodyMayBeAtFault() bool {
+	return cc.plan.keepsBody && (cc.last.class == tooLarge || cc.last.class == partitionFull)
 }
 
 // decodeBody sets what a request member says about the message's body.

@@ -48,17 +48,17 @@ func (l layout) overwritesUnread(c worker.Commit) bool {
 	return ok && !read && c.EmbeddedRecords
 }
 
-// observeRecord reads what [committer.planRecord] needs, and makes the plan depend on it.
-func (k *committer) observeRecord(ctx context.Context) error {
-	l, known := k.conn.layout, len(k.ownReads)
-	change, ok := l.overwriting(k.commit)
-	if !ok || k.state != "" {
+// readOverwrittenRecord reads what [commitCall.planOverwrittenRecord] needs, and makes the plan depend on it.
+func (cc *commitCall) readOverwrittenRecord(ctx context.Context) error {
+	l, known := cc.conn.layout, len(cc.storeReads)
+	change, ok := l.overwriting(cc.commit)
+	if !ok || cc.state != "" {
 		return nil
 	}
 
 	// An existing document never gains a record. An ETag that differs must fail as the handler's.
-	if l.overwritesUnread(k.commit) {
-		err := k.observeIf(ctx, change.ID, func(s worker.State) bool {
+	if l.overwritesUnread(cc.commit) {
+		err := cc.dependOnIf(ctx, change.ID, func(s worker.State) bool {
 			return (change.ETag == "" || change.ETag == s.ETag) && (s.ETag == "" || embeddedRecord(s.Content) != nil)
 		})
 		if err != nil {
@@ -67,9 +67,9 @@ func (k *committer) observeRecord(ctx context.Context) error {
 	}
 
 	// A separate record suffices, but a claim of a duplicate may have been left in its place.
-	read, _ := findRead(slices.Concat(k.commit.Reads, k.ownReads), change.ID)
-	if change.Kind == worker.ChangeDelete && change.ID != k.commit.DocumentID && embeddedRecord(read.Content) != nil {
-		err := k.observeIf(ctx, inboxRecordID(change.ID), func(s worker.State) bool {
+	read, _ := findRead(slices.Concat(cc.commit.Reads, cc.storeReads), change.ID)
+	if change.Kind == worker.ChangeDelete && change.ID != cc.commit.DocumentID && embeddedRecord(read.Content) != nil {
+		err := cc.dependOnIf(ctx, inboxRecordID(change.ID), func(s worker.State) bool {
 			return s.ETag == "" || stringOf(valueOf[document](s.Content).request()[memberState]) == stateClaimed
 		})
 		if err != nil {
@@ -77,54 +77,54 @@ func (k *committer) observeRecord(ctx context.Context) error {
 		}
 	}
 
-	if len(k.ownReads) == known {
+	if len(cc.storeReads) == known {
 		return nil
 	}
 
-	return k.makePlan(ctx)
+	return cc.makePlan(ctx)
 }
 
-// observeIf is like [committer.observe], but the commit depends on the document only if it matters.
-func (k *committer) observeIf(ctx context.Context, id string, matters func(worker.State) bool) error {
-	known := len(k.ownReads)
-	read, err := k.observe(ctx, id)
+// dependOnIf is like [commitCall.dependOn], but the commit depends on the document only if it matters.
+func (cc *commitCall) dependOnIf(ctx context.Context, id string, matters func(worker.State) bool) error {
+	known := len(cc.storeReads)
+	read, err := cc.dependOn(ctx, id)
 	if !matters(read.State) {
-		k.ownReads = k.ownReads[:known]
+		cc.storeReads = cc.storeReads[:known]
 	}
 	return err
 }
 
-// planRecord preserves the record of a document that the plan overwrites or deletes.
-func (k *committer) planRecord() error {
-	l := k.conn.layout
-	change, ok := l.overwriting(k.commit)
-	if !ok || k.state != "" {
+// planOverwrittenRecord preserves the record of a document that the plan overwrites or deletes.
+func (cc *commitCall) planOverwrittenRecord() error {
+	l := cc.conn.layout
+	change, ok := l.overwriting(cc.commit)
+	if !ok || cc.state != "" {
 		return nil
 	}
 
-	read, _ := findRead(slices.Concat(k.commit.Reads, k.ownReads), change.ID)
+	read, _ := findRead(slices.Concat(cc.commit.Reads, cc.storeReads), change.ID)
 	record := embeddedRecord(read.Content)
 	id := inboxRecordID(change.ID)
-	_, vacant := findRead(k.ownReads, id)
+	_, vacant := findRead(cc.storeReads, id)
 
 	switch {
 	case record == nil:
 		return nil
 	case change.Kind != worker.ChangeDelete:
-		i := slices.IndexFunc(k.plan.operations, func(o planned) bool { return o.ID == change.ID && o.Content != nil })
-		members := valueOf[document](k.plan.operations[i].body)
+		i := slices.IndexFunc(cc.plan.operations, func(o planned) bool { return o.ID == change.ID && o.Content != nil })
+		members := valueOf[document](cc.plan.operations[i].body)
 		members.keepRecord(read.Content)
-		k.plan.operations[i].body = members.encodeLike(k.plan.operations[i].body)
+		cc.plan.operations[i].body = members.encodeLike(cc.plan.operations[i].body)
 	case vacant:
 		ttl := l.inboxRecordTTL
 		if !read.ExpiresAt.IsZero() { // the record would have expired with its document
 			ttl = max(time.Until(read.ExpiresAt), 0).Truncate(time.Second) + time.Second
 		}
 
-		moved := l.document(k.plan.partition, id, worker.Document{Type: storable.TypeInboxRecord, TTL: ttl})
+		moved := l.document(cc.plan.partition, id, worker.Document{Type: storable.TypeInboxRecord, TTL: ttl})
 		moved[storable.MemberRequest] = record
-		k.plan.operations = append(k.plan.operations, planned{Change: worker.Upsert(id, nil), body: moved.encode()})
+		cc.plan.operations = append(cc.plan.operations, planned{Change: worker.Upsert(id, nil), body: moved.encode()})
 	}
 
-	return k.plan.checkBounds(true)
+	return cc.plan.checkBounds(true)
 }

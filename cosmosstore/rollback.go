@@ -30,7 +30,7 @@ func (p plan) checkRollback(results []batchResult) (r result, broken bool) {
 		return fmt.Sprintf("the %s of document %q (%v)", o.Kind, o.ID, results[i].response(response{}))
 	}
 
-	failed := slices.IndexFunc(results, batchResult.refused)
+	failed := slices.IndexFunc(results, batchResult.failedItself)
 	if failed < 0 {
 		failed = slices.IndexFunc(results, batchResult.failed)
 	}
@@ -47,7 +47,7 @@ func (p plan) checkRollback(results []batchResult) (r result, broken bool) {
 	if failed < p.records && results[failed].Status == http.StatusConflict {
 		for i, later := range results {
 			isChange := i >= p.records && p.operations[i].Kind != changeCreate
-			if isChange && later.refused() && later.Status != http.StatusTooManyRequests {
+			if isChange && later.failedItself() && later.Status != http.StatusTooManyRequests {
 				return notAtomicResult("it refused %s, and went on to refuse %s", describe(failed), describe(i)), true
 			}
 		}

@@ -20,9 +20,9 @@ const (
 func tombstoneID(id string) string { return identity.PartDocumentID(id, typeTombstone) }
 
 // versionedChange returns the change that the commit's version applies to, or the zero Change.
-func (k *committer) versionedChange() worker.Change {
-	for _, c := range k.commit.Changes {
-		if k.state == "" && k.commit.Version != nil && c.ID == k.commit.Version.Document {
+func (cc *commitCall) versionedChange() worker.Change {
+	for _, c := range cc.commit.Changes {
+		if cc.state == "" && cc.commit.Version != nil && c.ID == cc.commit.Version.Document {
 			return c
 		}
 	}
@@ -31,59 +31,59 @@ func (k *committer) versionedChange() worker.Change {
 
 // resolveVersion reads the stored version for an upsert or delete, which cannot have a predicate.
 // The commit becomes stale, or conditional on what was read.
-func (k *committer) resolveVersion(ctx context.Context) error {
-	change := k.versionedChange()
+func (cc *commitCall) resolveVersion(ctx context.Context) error {
+	change := cc.versionedChange()
 	if change.Kind != worker.ChangeUpsert && change.Kind != worker.ChangeDelete {
 		return nil
 	}
 
-	stored, err := k.observe(ctx, change.ID)
+	stored, err := cc.dependOn(ctx, change.ID)
 	if err != nil {
 		return err
 	}
 
-	stale, err := k.reached(ctx, stored.Content)
+	stale, err := cc.reached(ctx, stored.Content)
 	if err != nil {
 		return err
 	}
 	if stale {
-		k.state = stateStale
+		cc.state = stateStale
 	}
 
-	return k.makePlan(ctx)
+	return cc.makePlan(ctx)
 }
 
 // resolveSkippedVersion makes the commit stale if its batch failed on another effect and its
 // versioned patch is outdated. A batch reports only its first failure, and the outcome must not
 // depend on the order of the changes.
-func (k *committer) resolveSkippedVersion(ctx context.Context) error {
-	w, change := k.last, k.versionedChange()
-	failed := w.op.inBatch() && slices.Contains([]class{exists, absent, preconditionFailed, rejected}, w.class)
-	if !failed || change.Kind != worker.ChangePatch || w.index < k.plan.records || k.failedOperation().version != nil {
+func (cc *commitCall) resolveSkippedVersion(ctx context.Context) error {
+	w, change := cc.last, cc.versionedChange()
+	failed := w.op.inBatch() && slices.Contains([]class{exists, absent, preconditionFailed, clientError}, w.class)
+	if !failed || change.Kind != worker.ChangePatch || w.index < cc.plan.records || cc.failedOperation().version != nil {
 		return nil
 	}
 
-	found, err := k.lookup().current(ctx, change.ID)
+	found, err := cc.lookup().current(ctx, change.ID)
 	if err != nil {
 		return err
 	}
-	if stale, err := k.reached(ctx, found.body); err != nil || !stale {
+	if stale, err := cc.reached(ctx, found.body); err != nil || !stale {
 		return err
 	}
 
-	k.state = stateStale
-	return k.makePlan(ctx)
+	cc.state = stateStale
+	return cc.makePlan(ctx)
 }
 
 // reached reports whether a document, or its tombstone if content is nil, has the commit's version
 // or a later one.
-func (k *committer) reached(ctx context.Context, content []byte) (bool, error) {
-	v := *k.commit.Version
-	if content != nil || k.conn.layout.byID() {
+func (cc *commitCall) reached(ctx context.Context, content []byte) (bool, error) {
+	v := *cc.commit.Version
+	if content != nil || cc.conn.layout.byID() {
 		return storable.Reached(content, v)
 	}
 
-	tombstone, err := k.observe(ctx, tombstoneID(v.Document))
+	tombstone, err := cc.dependOn(ctx, tombstoneID(v.Document))
 	if err != nil {
 		return false, err
 	}
@@ -92,49 +92,49 @@ func (k *committer) reached(ctx context.Context, content []byte) (bool, error) {
 	return storable.Reached(tombstone.Content, v)
 }
 
-// observe returns a document that the commit depends on, reading it if necessary.
-func (k *committer) observe(ctx context.Context, id string) (worker.Read, error) {
-	if read, ok := findRead(slices.Concat(k.commit.Reads, k.ownReads), id); ok {
+// dependOn returns a document that the commit depends on, reading it if necessary.
+func (cc *commitCall) dependOn(ctx context.Context, id string) (worker.Read, error) {
+	if read, ok := findRead(slices.Concat(cc.commit.Reads, cc.storeReads), id); ok {
 		return read, nil
 	}
 
-	found, err := k.lookup().current(ctx, id)
+	found, err := cc.lookup().current(ctx, id)
 	if err != nil {
 		return worker.Read{}, err
 	}
 
-	read := worker.Read{ID: id, State: k.conn.layout.stateOf(found)}
-	k.ownReads = append(k.ownReads, read)
-	k.observed = found
+	read := worker.Read{ID: id, State: cc.conn.layout.stateOf(found)}
+	cc.storeReads = append(cc.storeReads, read)
+	cc.lastStoreRead = found
 	return read, nil
 }
 
 // planTombstone writes the tombstone for a versioned delete, or removes the one that an upsert
 // supersedes.
-func (k *committer) planTombstone() error {
-	change := k.versionedChange()
+func (cc *commitCall) planTombstone() error {
+	change := cc.versionedChange()
 	if change.ID == "" {
 		return nil
 	}
 
-	l := k.conn.layout
+	l := cc.conn.layout
 	id := tombstoneID(change.ID)
-	stored, _ := findRead(k.ownReads, id)
+	stored, _ := findRead(cc.storeReads, id)
 
 	switch {
 	case change.Kind == worker.ChangeDelete && l.byID():
 		return storable.HandlerFault("a versioned delete of document %+q, but a container partitioned on /id has no "+
 			"room for its tombstone. Upsert a document that is marked as deleted instead", change.ID)
 	case change.Kind == worker.ChangeDelete:
-		tombstone := l.document(k.plan.partition, id, worker.Document{
+		tombstone := l.document(cc.plan.partition, id, worker.Document{
 			Type:    typeTombstone,
-			Content: fmt.Appendf(nil, `{"version":%d}`, k.commit.Version.Value),
+			Content: fmt.Appendf(nil, `{"version":%d}`, cc.commit.Version.Value),
 			TTL:     change.TTL,
 		})
-		k.plan.operations = append(k.plan.operations, planned{Change: worker.Upsert(id, nil), body: tombstone.encode()})
+		cc.plan.operations = append(cc.plan.operations, planned{Change: worker.Upsert(id, nil), body: tombstone.encode()})
 	case change.Kind == worker.ChangeUpsert && stored.ETag != "":
-		k.plan.operations = append(k.plan.operations, planned{Change: worker.Delete(id, stored.ETag)})
+		cc.plan.operations = append(cc.plan.operations, planned{Change: worker.Delete(id, stored.ETag)})
 	}
 
-	return k.plan.checkBounds(true)
+	return cc.plan.checkBounds(true)
 }

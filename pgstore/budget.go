@@ -35,11 +35,11 @@ type budget struct {
 	// limit is less than size while the server is full.
 	limit   int
 	used    [openTransaction + 1]int
-	waiting []*applicant
+	waiting []*waiter
 }
 
-// An applicant waits for its share of a [budget].
-type applicant struct {
+// A waiter waits for its share of a [budget].
+type waiter struct {
 	purpose  purpose
 	admitted chan struct{}
 }
@@ -55,12 +55,12 @@ func shares(limit int) [openTransaction + 1]int {
 
 // take waits until a connection may be acquired. done may be called repeatedly.
 func (b *budget) take(ctx context.Context, p purpose) (done func(), err error) {
-	a := &applicant{purpose: p, admitted: make(chan struct{})}
-	b.update(func() { b.waiting = append(b.waiting, a) })
+	w := &waiter{purpose: p, admitted: make(chan struct{})}
+	b.update(func() { b.waiting = append(b.waiting, w) })
 
 	done = sync.OnceFunc(func() {
 		b.update(func() {
-			if i := slices.Index(b.waiting, a); i >= 0 {
+			if i := slices.Index(b.waiting, w); i >= 0 {
 				b.waiting = slices.Delete(b.waiting, i, i+1)
 			} else {
 				b.used[p]--
@@ -69,7 +69,7 @@ func (b *budget) take(ctx context.Context, p purpose) (done func(), err error) {
 	})
 
 	select {
-	case <-a.admitted:
+	case <-w.admitted:
 		return done, nil
 	case <-ctx.Done():
 		done()
@@ -80,7 +80,7 @@ func (b *budget) take(ctx context.Context, p purpose) (done func(), err error) {
 // lower records that the server has refused one more connection while this many were open.
 func (b *budget) lower(open int) {
 	b.update(func() {
-		// The other applicants that are still connecting may yet succeed.
+		// The other waiters that are still connecting may yet succeed.
 		others := b.used[storeCall] + b.used[programQuery] + b.used[openTransaction] - 1
 		limit := min(b.limit, max(1, open, others))
 		if b.limit == b.size && limit < b.size {
@@ -105,19 +105,19 @@ func (b *budget) currentLimit() int {
 	return b.limit
 }
 
-// update makes a change, and then admits the applicants that fit, in order.
+// update makes a change, and then admits the waiters that fit, in order.
 func (b *budget) update(change func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	change()
 
-	b.waiting = slices.DeleteFunc(b.waiting, func(a *applicant) bool {
-		if !b.fitsLocked(a.purpose) {
+	b.waiting = slices.DeleteFunc(b.waiting, func(w *waiter) bool {
+		if !b.fitsLocked(w.purpose) {
 			return false
 		}
 
-		b.used[a.purpose]++
-		close(a.admitted)
+		b.used[w.purpose]++
+		close(w.admitted)
 		return true
 	})
 }

@@ -51,7 +51,7 @@ func (s *Store) commit(ctx context.Context, c worker.Commit, t *transaction) (wo
 		b.Queue(s.qualify(writeRecord), row.args(replaced.ETag)...)
 		s.queueOutbox(&b.Batch, c)
 		if t != nil {
-			t.queueWork(&b)
+			t.addQueued(&b)
 		}
 
 		conn, err := s.acquire(ctx, why)
@@ -74,7 +74,7 @@ func (s *Store) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, err
 		b.begin(ctx)
 		b.Queue(s.qualify(writeRecord), s.claimedRow(c, claim, claim.ETag).args(next.ETag)...)
 
-		conn, err := s.spare.acquire(ctx, c.DocumentID, slices.ContainsFunc(c.Steps, isPending))
+		conn, err := s.claimConn.acquire(ctx, c.DocumentID, slices.ContainsFunc(c.Steps, isPending))
 		if err != nil {
 			return err
 		}
@@ -105,8 +105,8 @@ func checkCommit(c worker.Commit) error {
 type commitBatch struct {
 	pgx.Batch
 
-	// work is the index of the first statement that is the handler's, or zero if it has none.
-	work int
+	// firstQueued is the index of the first statement that is the handler's, or zero if it has none.
+	firstQueued int
 	// open is the handler's transaction, if the batch ends that.
 	open *session
 	// asStore is true if the store's statements follow a switch from the handler's role.
@@ -128,8 +128,8 @@ func (b *commitBatch) limit(ctx context.Context, statement string) {
 
 // send sends a batch and commits. It returns [inboxwrite.ErrKeyTaken] or a store error.
 func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
-	queued := b.work > 0 && b.work < b.Len()
-	if b.work > 0 {
+	queued := b.firstQueued > 0 && b.firstQueued < b.Len()
+	if b.firstQueued > 0 {
 		b.Queue(selectSharedDurably)
 	} else {
 		b.Queue(selectDurably)
@@ -138,16 +138,16 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 
 	// pgx describes a batch before it runs any of it, which the handler's role may not be allowed
 	// to do for the store's statements. Only queued statements need a description.
-	plain := 0
+	undescribed := 0
 	switch {
 	case b.asStore && queued:
-		plain = b.work
+		undescribed = b.firstQueued
 	case b.asStore:
-		plain = b.Len()
+		undescribed = b.Len()
 	}
 
-	done, err := s.sendUndescribed(ctx, c, b.QueuedQueries[:plain])
-	if described := b.QueuedQueries[plain:]; err == nil && len(described) > 0 {
+	done, err := s.sendUndescribed(ctx, c, b.QueuedQueries[:undescribed])
+	if described := b.QueuedQueries[undescribed:]; err == nil && len(described) > 0 {
 		for _, statement := range described {
 			statement.Exec(func(pgconn.CommandTag) error {
 				done++
@@ -211,26 +211,26 @@ func (s *Store) sendFailed(ctx context.Context, c conn, b *commitBatch, done int
 	}
 
 	err = s.withholdValues(err)
-	unprepared, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
-	if early {
+	unprepared, unsent := errors.AsType[pgx.ErrPreprocessingBatch](err)
+	if unsent {
 		done = slices.IndexFunc(b.QueuedQueries, func(q *pgx.QueuedQuery) bool { return q.SQL == unprepared.SQL() })
 	}
-	handlers := b.work > 0 && done >= b.work
+	inHandlerSQL := b.firstQueued > 0 && done >= b.firstQueued
 
 	pg, answered := errors.AsType[*pgconn.PgError](err)
 	switch {
-	case answered && ranTooLong(pg) && (handlers || b.open != nil):
+	case answered && ranTooLong(pg) && (inHandlerSQL || b.open != nil):
 		return statementFailed(pg)
 	case answered && ranTooLong(pg):
 		return s.failed(err)
 	case c.pg().IsClosed() || !answered || ctx.Err() != nil:
 		// Even an error that ends the connection may follow the commit.
-		return &worker.UnavailableError{Ambiguous: !early, Cause: fmt.Errorf("pgstore: %w", err)}
-	case pg.Code == codeReadOnly && (b.open == nil && handlers || b.open != nil && b.open.writable):
+		return &worker.UnavailableError{Ambiguous: !unsent, Cause: fmt.Errorf("pgstore: %w", err)}
+	case pg.Code == codeReadOnly && (b.open == nil && inHandlerSQL || b.open != nil && b.open.writable):
 		return errMadeReadOnly
-	case !handlers && pg.Code == codeUniqueViolation && pg.TableName == "inbox":
+	case !inHandlerSQL && pg.Code == codeUniqueViolation && pg.TableName == "inbox":
 		return inboxwrite.ErrKeyTaken
-	case !handlers:
+	case !inHandlerSQL:
 		return s.failed(err)
 	}
 	return s.commitFailed(pg)

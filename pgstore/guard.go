@@ -28,10 +28,10 @@ type guard struct {
 	// armed is true while a handler has the connection.
 	armed atomic.Bool
 	// refused is true once a write has been refused. pgx then closes the connection.
-	refused atomic.Bool
+	triedToEnd atomic.Bool
 	// exposed is true once a handler has had the [pgx.Conn]. From then on the connection is parked,
 	// and refuses writes, whenever it is in the pool.
-	exposed, parked atomic.Bool
+	exposed, blocksWrites atomic.Bool
 	// share returns the connection's share of the [budget], while the program has it from the pool.
 	share atomic.Pointer[func()]
 }
@@ -77,14 +77,14 @@ func (g *guard) Write(p []byte) (int, error) {
 	const header = 5 // the type, and the length without the type
 	const terminate = 'X'
 
-	if g.parked.Load() && len(p) > 0 && p[0] != terminate {
+	if g.blocksWrites.Load() && len(p) > 0 && p[0] != terminate {
 		return 0, errFinished
 	}
 
 	for rest := p; len(rest) >= header; {
 		size := max(header, min(1+int64(binary.BigEndian.Uint32(rest[1:])), int64(len(rest))))
 		if g.ends(rest[0], rest[header:size]) && g.armed.Load() {
-			g.refused.Store(true)
+			g.triedToEnd.Store(true)
 			return 0, errEndsTransaction
 		}
 		rest = rest[size:]

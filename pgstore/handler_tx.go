@@ -202,7 +202,7 @@ func (b borrowedBatch) Close() error {
 
 	err := b.BatchResults.Close()
 	if cause := b.session.store.unsendable(err); cause != nil {
-		b.session.blameHandler(cause)
+		b.session.noteMisuse(cause)
 	}
 	return b.session.store.withholdValues(err)
 }

@@ -65,7 +65,7 @@ func (d commitsInDoubt) Scan(ctx context.Context) iter.Seq2[worker.Record, error
 func (d commitsInDoubt) Resolve(ctx context.Context, r worker.Record, f indoubt.Finding) error {
 	s := d.store
 
-	var refusal error
+	var applyErr error
 	err := s.call(ctx, func(c conn) error {
 		var current *worker.Record
 		var members map[string]json.RawMessage // a map keeps the members that a later release has added
@@ -82,10 +82,10 @@ func (d commitsInDoubt) Resolve(ctx context.Context, r worker.Record, f indoubt.
 			return err
 		}
 
-		members["steps"], refusal = f.Apply(r, *current, members["steps"])
+		members["steps"], applyErr = f.Apply(r, *current, members["steps"])
 
 		var write pgx.Batch
-		if refusal == nil {
+		if applyErr == nil {
 			write.Queue(s.qualify(`UPDATE {schema}.inbox SET record = $2::json WHERE id = $1`),
 				r.DocumentID, encode(members))
 			write.Queue(selectDurably)
@@ -100,5 +100,5 @@ func (d commitsInDoubt) Resolve(ctx context.Context, r worker.Record, f indoubt.
 	case err != nil:
 		return err
 	}
-	return refusal
+	return applyErr
 }

@@ -46,7 +46,7 @@ func newPool(ctx context.Context, config *pgxpool.Config) (*pool, error) {
 	shouldPing := config.ShouldPing
 	config.ShouldPing = func(ctx context.Context, params pgxpool.ShouldPingParams) bool {
 		if g := guardOf(params.Conn); g != nil {
-			g.parked.Store(false)
+			g.blocksWrites.Store(false)
 		}
 
 		switch {
@@ -66,12 +66,12 @@ func newPool(ctx context.Context, config *pgxpool.Config) (*pool, error) {
 // acquire returns a connection, and a function to call after releasing it. It waits if the server
 // is full. With second, it also makes sure that the server has room for another connection.
 func (p *pool) acquire(ctx context.Context, why purpose, second bool) (*pgxpool.Conn, func(), error) {
-	var refusal error
+	var serverFull error
 	for try, began := 1, time.Now(); ; try++ {
 		done, err := p.budget.take(ctx, why)
 		if err != nil {
 			limit := shares(p.budget.currentLimit())[why]
-			return nil, nil, errors.Join(fmt.Errorf("all %d connections stayed in use: %w", limit, err), refusal)
+			return nil, nil, errors.Join(fmt.Errorf("all %d connections stayed in use: %w", limit, err), serverFull)
 		}
 
 		c, err := p.connect(context.WithValue(ctx, shareKey{}, (func())(nil)), second)
@@ -80,17 +80,17 @@ func (p *pool) acquire(ctx context.Context, why purpose, second bool) (*pgxpool.
 		}
 		if !isServerFull(err) {
 			done()
-			return nil, nil, errors.Join(err, refusal)
+			return nil, nil, errors.Join(err, serverFull)
 		}
 
-		refusal = err
+		serverFull = err
 		open := p.open()
 		p.budget.lower(open)
 		done()
 
 		// With no connection of its own to wait for, the process has an outage.
 		if open == 0 && time.Since(began) > connectTimeout || !backoff.Sleep(ctx, fullServerBackoff.Wait(try)) {
-			return nil, nil, refusal
+			return nil, nil, serverFull
 		}
 	}
 }
@@ -162,7 +162,7 @@ func (p *pool) TraceAcquireEnd(ctx context.Context, from *pgxpool.Pool, data pgx
 // TraceRelease implements [pgxpool.ReleaseTracer].
 func (p *pool) TraceRelease(_ *pgxpool.Pool, data pgxpool.TraceReleaseData) {
 	if g := guardOf(data.Conn); g != nil {
-		g.parked.Store(g.exposed.Load())
+		g.blocksWrites.Store(g.exposed.Load())
 		g.returnShare()
 	}
 }

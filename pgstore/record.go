@@ -208,7 +208,7 @@ func (s *Store) find(ctx context.Context, id string) (found *worker.Record, err 
 	}
 
 	read := func(statement string) error {
-		c, err := s.spare.acquire(ctx, id, false)
+		c, err := s.claimConn.acquire(ctx, id, false)
 		if err != nil {
 			return err
 		}

@@ -88,7 +88,7 @@ func (s *session) expose(largeObjects bool) bool {
 	return true
 }
 
-func (s *session) blameHandler(cause error) {
+func (s *session) noteMisuse(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.misuse = cause
@@ -98,7 +98,7 @@ func (s *session) blameHandler(cause error) {
 type connState struct {
 	busy, closed bool
 	writable     bool // when the transaction began
-	refused      bool // by the guard
+	triedToEnd   bool // by the guard
 	status       byte
 	failure      *pgconn.PgError
 	misuse       error
@@ -110,12 +110,12 @@ func (s *session) end() connState {
 	defer s.mu.Unlock()
 
 	state := connState{
-		busy:     s.busy > 0,
-		closed:   s.owner == ownerNone,
-		writable: s.writable,
-		refused:  s.conn.guard.refused.Load(),
-		failure:  s.conn.events.failure.Load(),
-		misuse:   s.misuse,
+		busy:       s.busy > 0,
+		closed:     s.owner == ownerNone,
+		writable:   s.writable,
+		triedToEnd: s.conn.guard.triedToEnd.Load(),
+		failure:    s.conn.events.failure.Load(),
+		misuse:     s.misuse,
 	}
 	if state.closed {
 		return state
@@ -201,7 +201,7 @@ func (s *session) retireTx() {
 func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 	pg := state.failure
 	switch {
-	case state.refused, state.status == statusIdle:
+	case state.triedToEnd, state.status == statusIdle:
 		return errEndedByHandler
 	case state.closed && state.misuse != nil:
 		return fmt.Errorf("a batch could not be sent: %w", state.misuse)

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// sparePatience is how long the spare is kept while no transaction is open. neededPatience
+	// idlePatience is how long the spare is kept while no transaction is open. neededPatience
 	// applies instead if steps need it, and transactions are waiting to open. The spare may be what
 	// they wait for, or what keeps PgBouncer from pausing.
-	sparePatience  = 3 * time.Second
+	idlePatience   = 3 * time.Second
 	neededPatience = 30 * time.Second
 
 	// pin begins the empty transaction that holds a server connection. The timeout frees the
@@ -31,13 +31,13 @@ const (
 //
 // The spare is pinned before a claimed transaction opens, by staying in a transaction of its own.
 // It is not used on a direct connection to the server.
-type spare struct {
+type claimConn struct {
 	store *Store
 	// pool has room for one connection, which it opens on first use.
 	pool *pgxpool.Pool
 
 	// turn admits one user of pinned at a time.
-	turn   chan struct{}
+	inUse  chan struct{}
 	pinned *pgxpool.Conn // nil unless it holds a server connection
 
 	mu sync.Mutex
@@ -53,18 +53,18 @@ type spare struct {
 	needed, gaveWay bool
 }
 
-func newSpare(ctx context.Context, s *Store, config *pgxpool.Config) (*spare, error) {
+func newClaimConn(ctx context.Context, s *Store, config *pgxpool.Config) (*claimConn, error) {
 	config.MaxConns = 1
 	config.MinConns = 0
 	config.MinIdleConns = 0
 
 	pool, err := pgxpool.NewWithConfig(ctx, config)
-	return &spare{store: s, pool: pool, turn: make(chan struct{}, 1), open: map[string]int{}}, err
+	return &claimConn{store: s, pool: pool, inUse: make(chan struct{}, 1), open: map[string]int{}}, err
 }
 
 // protect calls open, which begins the claimed transaction of a key, once the spare is pinned. The
 // caller must call closed when the transaction has ended.
-func (p *spare) protect(ctx context.Context, id string, open func() error) (closed func(), err error) {
+func (p *claimConn) protect(ctx context.Context, id string, open func() error) (closed func(), err error) {
 	if err := p.detect(ctx); err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (p *spare) protect(ctx context.Context, id string, open func() error) (clos
 		if err := p.takePinned(ctx); err != nil {
 			return nil, err
 		}
-		<-p.turn
+		<-p.inUse
 	}
 	if err := open(); err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (p *spare) protect(ctx context.Context, id string, open func() error) (clos
 }
 
 // detect finds out whether there is a pooler, which makes up the process ID that it gives a client.
-func (p *spare) detect(ctx context.Context) error {
+func (p *claimConn) detect(ctx context.Context) error {
 	var detected bool
 	p.locked(func() { detected = p.detected })
 	if detected {
@@ -125,7 +125,7 @@ func (p *spare) detect(ctx context.Context) error {
 //
 // The call waits for the spare if the key's transaction is open. Others take the spare only if it
 // is free, so that it does not limit their throughput.
-func (p *spare) acquire(ctx context.Context, id string, step bool) (conn, error) {
+func (p *claimConn) acquire(ctx context.Context, id string, step bool) (conn, error) {
 	var inside, wanted bool
 	p.locked(func() {
 		inside = p.open[id] > 0
@@ -147,12 +147,12 @@ func (p *spare) acquire(ctx context.Context, id string, step bool) (conn, error)
 	return c, err
 }
 
-func (p *spare) wantedLocked() bool { return p.pooled && (p.needed || !p.gaveWay) }
+func (p *claimConn) wantedLocked() bool { return p.pooled && (p.needed || !p.gaveWay) }
 
 // takePinned takes the turn, and pins the spare if necessary.
-func (p *spare) takePinned(ctx context.Context) error {
+func (p *claimConn) takePinned(ctx context.Context) error {
 	select {
-	case p.turn <- struct{}{}:
+	case p.inUse <- struct{}{}:
 	case <-ctx.Done():
 		return p.failed(ctx, ctx.Err())
 	}
@@ -168,18 +168,18 @@ func (p *spare) takePinned(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		<-p.turn
+		<-p.inUse
 		return p.failed(ctx, err)
 	}
 
 	p.pinned = c
 	p.locked(func() { p.active = time.Now() })
-	time.AfterFunc(sparePatience, func() { p.review(c) })
+	time.AfterFunc(idlePatience, func() { p.unpinIfIdle(c) })
 	return nil
 }
 
 // failed adds the remedy to a timeout, which is how PgBouncer's lack of connections shows.
-func (p *spare) failed(ctx context.Context, err error) error {
+func (p *claimConn) failed(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		err = fmt.Errorf("PgBouncer had no server connection for claims: %w. %s", err, fixPgBouncer)
 	}
@@ -187,23 +187,23 @@ func (p *spare) failed(ctx context.Context, err error) error {
 }
 
 // takeIfFree takes the turn if the spare is pinned and not in use.
-func (p *spare) takeIfFree() bool {
+func (p *claimConn) takeIfFree() bool {
 	select {
-	case p.turn <- struct{}{}:
+	case p.inUse <- struct{}{}:
 	default:
 		return false
 	}
 
 	if p.pinned == nil {
-		<-p.turn
+		<-p.inUse
 		return false
 	}
 	return true
 }
 
 // giveBack ends a turn. After a failed call it pins the spare again, without letting go in between.
-func (p *spare) giveBack() {
-	defer func() { <-p.turn }()
+func (p *claimConn) giveBack() {
+	defer func() { <-p.inUse }()
 
 	pg := p.pinned.Conn().PgConn()
 	if !pg.IsClosed() && pg.TxStatus() == statusOpen {
@@ -226,17 +226,17 @@ func isReadOnly(pg *pgconn.PgConn) bool {
 	return ok && events.failure.Load() != nil && events.failure.Load().Code == codeReadOnly
 }
 
-// review unpins c once no transaction has been open for a while.
-func (p *spare) review(c *pgxpool.Conn) {
-	p.turn <- struct{}{}
-	defer func() { <-p.turn }()
+// unpinIfIdle unpins c once no transaction has been open for a while.
+func (p *claimConn) unpinIfIdle(c *pgxpool.Conn) {
+	p.inUse <- struct{}{}
+	defer func() { <-p.inUse }()
 	if p.pinned != c {
 		return
 	}
 
 	var keep, blocked bool
 	p.locked(func() {
-		patience := sparePatience
+		patience := idlePatience
 		if p.needed && p.waiting > 0 {
 			patience = neededPatience
 		}
@@ -246,7 +246,7 @@ func (p *spare) review(c *pgxpool.Conn) {
 		p.gaveWay = p.gaveWay || blocked
 	})
 	if keep {
-		time.AfterFunc(sparePatience/3, func() { p.review(c) })
+		time.AfterFunc(idlePatience/3, func() { p.unpinIfIdle(c) })
 		return
 	}
 
@@ -259,15 +259,15 @@ func (p *spare) review(c *pgxpool.Conn) {
 }
 
 // unpin needs the turn.
-func (p *spare) unpin() {
+func (p *claimConn) unpin() {
 	rollBack(p.pinned.Conn().PgConn(), "ROLLBACK")
 	p.pinned.Release()
 	p.pinned = nil
 }
 
-func (p *spare) close() {
-	p.turn <- struct{}{}
-	defer func() { <-p.turn }()
+func (p *claimConn) close() {
+	p.inUse <- struct{}{}
+	defer func() { <-p.inUse }()
 
 	if p.pinned != nil {
 		p.unpin()
@@ -275,7 +275,7 @@ func (p *spare) close() {
 	p.pool.Close()
 }
 
-func (p *spare) locked(f func()) {
+func (p *claimConn) locked(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f()

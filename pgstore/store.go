@@ -24,7 +24,7 @@ const neededVersion = 1
 type Store struct {
 	opts       Options // with defaults
 	pool       *pool
-	spare      *spare
+	claimConn  *claimConn
 	partitions partitionQueues
 	tracer     pgx.BatchTracer // the program's, or nil
 	location   string
@@ -78,13 +78,13 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	s.tracer, _ = config.ConnConfig.Tracer.(pgx.BatchTracer)
 
 	ctx = context.WithoutCancel(ctx)
-	s.spare, err = newSpare(ctx, s, config.Copy())
+	s.claimConn, err = newClaimConn(ctx, s, config.Copy())
 	if err != nil {
 		return nil, fmt.Errorf("pgstore: %w", err)
 	}
 	s.pool, err = newPool(ctx, config)
 	if err != nil {
-		s.spare.close()
+		s.claimConn.close()
 		return nil, fmt.Errorf("pgstore: %w", err)
 	}
 
@@ -98,7 +98,7 @@ func (s *Store) Close() error {
 	s.stopPruning()
 	s.pruning.Wait()
 	s.pool.Close()
-	s.spare.close()
+	s.claimConn.close()
 	return nil
 }
 

@@ -33,10 +33,10 @@ type transaction struct {
 	// opening admits one call of open at a time.
 	opening sync.Mutex
 
-	mu       sync.Mutex
-	queued   []*pgx.QueuedQuery
-	refused  bool // the handler has tried to queue a statement that ends the transaction
-	finished bool // the handler may no longer use it
+	mu         sync.Mutex
+	queued     []*pgx.QueuedQuery
+	triedToEnd bool // the handler has tried to queue a statement that ends the transaction
+	finished   bool // the handler may no longer use it
 	// After an attempt to open, exactly one of these is set.
 	session  *session
 	existing *worker.Record
@@ -133,7 +133,7 @@ func (t *transaction) connect(ctx context.Context) (opened *session, existing *w
 	if t.message.Claim == nil {
 		err = begin()
 	} else {
-		unprotect, err = t.store.spare.protect(ctx, t.message.DocumentID, begin)
+		unprotect, err = t.store.claimConn.protect(ctx, t.message.DocumentID, begin)
 	}
 	if opened == nil {
 		leave()
@@ -156,8 +156,8 @@ func (t *transaction) begin(ctx context.Context) (*session, *worker.Record, erro
 	}
 
 	session := &session{store: s, conn: c}
-	taken, err := t.sendOpening(ctx, session)
-	if err == nil && taken {
+	hasKey, err := t.sendOpening(ctx, session)
+	if err == nil && hasKey {
 		c.guard.armed.Store(true)
 		return session, nil, nil
 	}
@@ -175,7 +175,7 @@ func (t *transaction) begin(ctx context.Context) (*session, *worker.Record, erro
 
 // sendOpening sends the opening batch, and reports whether the message has its key. Only the
 // store's own timeout ends the wait for a lock, whatever limits the role has.
-func (t *transaction) sendOpening(ctx context.Context, session *session) (taken bool, err error) {
+func (t *transaction) sendOpening(ctx context.Context, session *session) (hasKey bool, err error) {
 	s := t.store
 
 	var b pgx.Batch
@@ -188,10 +188,10 @@ func (t *transaction) sendOpening(ctx context.Context, session *session) (taken 
 			})
 	})
 
-	taken = t.message.Claim != nil
-	if !taken {
+	hasKey = t.message.Claim != nil
+	if !hasKey {
 		b.Queue(s.qualify(insertRecord), s.committedRow(t.message).args()...).Exec(func(tag pgconn.CommandTag) error {
-			taken = tag.RowsAffected() > 0
+			hasKey = tag.RowsAffected() > 0
 			return nil
 		})
 	}
@@ -200,7 +200,7 @@ func (t *transaction) sendOpening(ctx context.Context, session *session) (taken 
 	results := session.conn.SendBatch(ctx, &b)
 	session.tx = results.Tx()
 	err = results.Close()
-	return taken, err
+	return hasKey, err
 }
 
 // lockTimeout returns how long to wait for the partition and the key. Waiting for a partition is
@@ -264,7 +264,7 @@ func (t *transaction) queue(sql string, args []any) error {
 		return errFinished
 	}
 	if endsTransaction(sql, false) { // pgx sends several statements in one text only without escapes
-		t.refused = true
+		t.triedToEnd = true
 		return errEndsTransaction
 	}
 
@@ -272,9 +272,9 @@ func (t *transaction) queue(sql string, args []any) error {
 	return nil
 }
 
-// queueWork adds the handler's queued statements, which come last in a commit.
-func (t *transaction) queueWork(b *commitBatch) {
-	b.work = b.Len()
+// addQueued adds the handler's queued statements, which come last in a commit.
+func (t *transaction) addQueued(b *commitBatch) {
+	b.firstQueued = b.Len()
 	for _, q := range t.queued {
 		b.Queue(q.SQL, q.Arguments...)
 	}
@@ -295,7 +295,7 @@ func (t *transaction) Finish(e worker.Effects, err error) worker.TxState {
 	if t.session != nil {
 		state.Err = t.store.judgeRun(t.session.end(), e, err)
 	}
-	if t.refused {
+	if t.triedToEnd {
 		state.Err = errEndedByHandler
 	}
 	if t.inStep.Load() {
@@ -360,7 +360,7 @@ func (t *transaction) sendCommit(ctx context.Context, conn conn, c worker.Commit
 		b.QueuedQueries = append(b.QueuedQueries, own.QueuedQueries...)
 		b.Queue(selectAsHandler)
 	}
-	t.queueWork(&b)
+	t.addQueued(&b)
 
 	err := s.send(ctx, conn, &b)
 	if errors.Is(err, inboxwrite.ErrKeyTaken) {

@@ -262,8 +262,8 @@ func (l Load) scaleOut(replicas, queues int) ScaleOut {
 		backlog = math.Max(0, backlog+(l.Rate-float64(n*queues)*rate)*interval)
 		s.Until, s.Backlog = s.Until+interval, math.Max(s.Backlog, backlog)
 	}
-	if spare := float64(replicas)*rate - l.Rate; spare > 0 {
-		s.Drained = s.Until + backlog/spare
+	if surplus := float64(replicas)*rate - l.Rate; surplus > 0 {
+		s.Drained = s.Until + backlog/surplus
 	}
 	return s
 }

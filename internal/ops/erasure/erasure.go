@@ -244,7 +244,7 @@ func (e *Eraser) apply(ctx context.Context, p Plan, progress func(done int)) err
 	}
 
 	done := 0
-	pace := pacer{rate: firstRate, stepDone: func() {
+	steps := pacer{rate: firstRate, stepDone: func() {
 		done++
 		if progress != nil {
 			progress(done)
@@ -252,7 +252,7 @@ func (e *Eraser) apply(ctx context.Context, p Plan, progress func(done int)) err
 	}}
 
 	for _, phase := range [][]step{claims, records, archive} {
-		if err := pace.run(ctx, phase); err != nil {
+		if err := steps.run(ctx, phase); err != nil {
 			return err
 		}
 	}

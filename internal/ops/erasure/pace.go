@@ -83,7 +83,7 @@ func (p *pacer) run(ctx context.Context, steps []step) error {
 // with starting.
 func (p *pacer) complete(ctx, starting context.Context, s step) error {
 	var first time.Time
-	for tries := 0; p.awaitTurn(starting); tries++ {
+	for tries := 0; p.awaitToken(starting); tries++ {
 		began := time.Now()
 		if tries == 0 {
 			first = began
@@ -127,10 +127,10 @@ func (p *pacer) attempt(ctx context.Context, s step, began time.Time) (throttled
 	return notified.Load(), err
 }
 
-// awaitTurn returns false if ctx ends first. It reserves no turn, because the rate may fall meanwhile.
-func (p *pacer) awaitTurn(ctx context.Context) bool {
+// awaitToken returns false if ctx ends first. It reserves no turn, because the rate may fall meanwhile.
+func (p *pacer) awaitToken(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		wait := p.takeTurn()
+		wait := p.takeToken()
 		if wait <= 0 {
 			return true
 		}
@@ -139,8 +139,8 @@ func (p *pacer) awaitTurn(ctx context.Context) bool {
 	return false
 }
 
-// takeTurn takes the turn if it is due, and otherwise returns the time until it is.
-func (p *pacer) takeTurn() time.Duration {
+// takeToken takes the turn if it is due, and otherwise returns the time until it is.
+func (p *pacer) takeToken() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 

@@ -95,34 +95,6 @@ func (d document) claim(request map[string]json.RawMessage, now time.Time) *work
 	return c
 }
 
-// handleExisting handles the record that a lookup found, which may be nil. If it is this attempt's
-// claim or a released one, the plan is revised to replace it.
-func (cc *commitCall) handleExisting(ctx context.Context, r *worker.Record) (*worker.Outcome, error) {
-	switch {
-	case r == nil:
-		return nil, nil
-	case r.Claim == nil:
-		return &worker.Outcome{Existing: r}, nil
-	}
-
-	c := cc.commit.Claim
-	own := r.Attempt == cc.commit.Attempt
-	claims := cc.state == stateClaimed
-
-	switch {
-	case c != nil && r.Claim.ETag == c.ETag: // finding the version being replaced proves nothing
-		return nil, nil
-	case own && claims && cc.isStored(r):
-		return &worker.Outcome{Claim: r.Claim}, nil
-	case own && c != nil && (claims || !r.Claim.Released):
-		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number)
-	case r.Claim.Released && (c == nil || c.ETag == ""):
-		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number+1)
-	}
-
-	return &worker.Outcome{Existing: r}, nil
-}
-
 // isStored reports whether r, this attempt's claim, needs no further write. An earlier write may
 // hold other steps, or have used up its lease during an outage.
 func (cc *commitCall) isStored(r *worker.Record) bool {

@@ -1,8 +1,10 @@
 package cosmosstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
@@ -10,21 +12,7 @@ import (
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
-	"github.com/orderworker/orderworker/worker/reason"
 )
-
-// maxTries bounds the writes of one commit. With full jitter the pauses between them take less than
-// a second on average.
-const maxTries = 6
-
-// conflictDelay is the delay after a create conflicts with a document that cannot be found. An
-// expired document may have been purged by then.
-const conflictDelay = 400 * time.Millisecond
-
-// writeBackoff returns the jittered backoff between the writes of one commit.
-func writeBackoff() backoff.Policy {
-	return backoff.Policy{Base: 50 * time.Millisecond, Max: time.Second}
-}
 
 // Commit implements [worker.Store]. A single document is one create; anything else is a
 // transactional batch that begins with the inbox record. An ambiguous write is repeated with the
@@ -60,69 +48,6 @@ type commitCall struct {
 	omitBody bool
 	// receipt is written with the change, unless it is nil.
 	receipt *receipt
-}
-
-// execute runs a commitCall on the store's connection and counts its requests.
-func (s *Store) execute(ctx context.Context, cc *commitCall) (worker.Outcome, error) {
-	ctx, cc.stats = withRequestStats(ctx)
-	conn, err := s.connection(ctx)
-	if err != nil {
-		return worker.Outcome{}, err
-	}
-
-	s.checkTypes(ctx, cc.commit.Documents)
-
-	cc.store = s
-	cc.conn = conn
-	if err := cc.makePlan(ctx); err != nil {
-		return worker.Outcome{}, err
-	}
-
-	cc.warnOfContentTTL(ctx)
-
-	run := cc.writeWithRetries
-	if cc.needsReceipt() {
-		run = cc.commitWithReceipt
-	}
-
-	o, err := run(ctx)
-	if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
-		u.Ambiguous = cc.stats.unconfirmedWrites > 0 // an earlier write may have succeeded
-	}
-	if o == nil {
-		o = &worker.Outcome{}
-	}
-
-	o.Unanswered = err != nil && cc.stats.unconfirmedWrites > 0
-	o.Calls = cc.stats.count
-	o.Charge = cc.stats.charge
-	return *o, err
-}
-
-// run writes the plan until it has an outcome. A revised plan is written immediately and does not
-// count as a retry.
-func (cc *commitCall) writeWithRetries(ctx context.Context) (*worker.Outcome, error) {
-	marked, err := cc.marker(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if marked != nil {
-		return &worker.Outcome{Existing: marked}, nil
-	}
-
-	for tries := 0; tries < maxTries && !cc.last.outOfTime; {
-		if tries > 0 && !cc.planIsUnsent() && !backoff.Sleep(ctx, cc.retryDelay(tries)) {
-			break
-		}
-		if o, err := cc.tryWrite(ctx); o != nil || err != nil {
-			return o, err
-		}
-		if !cc.planIsUnsent() {
-			tries++
-		}
-	}
-
-	return nil, cc.exhaustedError(ctx)
 }
 
 // try writes the plan once.
@@ -165,141 +90,6 @@ func (cc *commitCall) tryWrite(ctx context.Context) (*worker.Outcome, error) {
 	return cc.successOutcome(), nil
 }
 
-// makePlan plans the commit from its current state.
-func (cc *commitCall) makePlan(ctx context.Context) (err error) {
-	cc.last = writeResult{}
-	cc.plan, err = cc.conn.layout.compose(cc.commit, cc.state, time.Now())
-	if err == nil {
-		err = cc.planTombstone()
-	}
-	if err == nil {
-		err = cc.planOverwrittenRecord()
-	}
-	if err == nil {
-		err = cc.planRecordCopy()
-	}
-	if m, ok := errors.AsType[*worker.MisconfiguredError](err); ok {
-		err = cc.incompatibleCommitError(m)
-	}
-
-	fits := true
-	if err == nil && cc.state != stateClaimed {
-		fits = cc.planReadChecks(ctx)
-		cc.planReceipt()
-	}
-
-	if cc.hasLineage() && (!fits || cc.plan.size() > storable.MaxBytes) {
-		cc.dropLineage()
-		return cc.makePlan(ctx)
-	}
-
-	if err == nil {
-		cc.planBody()
-	}
-	return err
-}
-
-// incompatibleCommitError returns the error for a commit that does not fit the container. A message waits for the
-// correction, and the store is not ready until then. A request fails alone.
-func (cc *commitCall) incompatibleCommitError(m *worker.MisconfiguredError) error {
-	if cc.commit.Request {
-		return &worker.UnstorableError{Reason: reason.NeverStorable, Detail: m.Error(), Cause: m}
-	}
-
-	cc.conn.incompatible.Store(m)
-	return m
-}
-
-func (cc *commitCall) planIsUnsent() bool { return cc.last.class == 0 }
-
-// retryDelay returns how long to wait before repeating the last write.
-func (cc *commitCall) retryDelay(tries int) time.Duration {
-	if cc.last.class == exists && cc.last.op != opBatchChange {
-		return conflictDelay
-	}
-	return writeBackoff().Wait(tries - 1)
-}
-
-// successOutcome returns the outcome of a successful write.
-func (cc *commitCall) successOutcome() *worker.Outcome {
-	if cc.state == stateClaimed {
-		claim := *cc.commit.Claim
-		claim.ETag = cc.last.etag
-		return &worker.Outcome{Claim: &claim}
-	}
-	return &worker.Outcome{Created: cc.state == "", Stale: cc.state == stateStale, Written: cc.snapshot()}
-}
-
-// handleFailure handles a write that is not known to have succeeded.
-func (cc *commitCall) handleFailure(ctx context.Context) (*worker.Outcome, error) {
-	w := cc.last
-	if w.op.inBatch() {
-		cc.stats.unconfirmedWrites-- // the response confirms a rollback
-	}
-	if err := cc.resolveSkippedVersion(ctx); err != nil || cc.planIsUnsent() {
-		return nil, err
-	}
-
-	switch {
-	case cc.checksForbidden():
-		cc.checksDenied = true
-		return nil, cc.makePlan(ctx)
-	case cc.bodyMayBeAtFault():
-		cc.omitBody = true
-		return nil, cc.makePlan(ctx)
-	case w.failedOnChange():
-		return cc.handleFailedChange(ctx)
-	case w.class == exists:
-		return cc.handleConflict(ctx)
-	case w.class == ambiguous, w.class == contended:
-		return nil, nil
-	case w.class != unavailable && w.response.failure != notAtomic:
-		cc.store.logUnexpected(ctx, w.result, cc.commit.DocumentID)
-	}
-
-	specificToMessage := w.class == clientError || w.class == tooLarge || w.class == partitionFull
-	if w.class == unexpected || cc.stats.unconfirmedWrites > 0 && specificToMessage {
-		// The response is inconclusive or an earlier one was lost, so the commit may exist.
-		r, err := cc.lookup().record(ctx, cc.plan.recordIDs())
-		if w.class == unexpected && isUnconfirmed(err) {
-			return nil, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		if o, err := cc.handleExisting(ctx, r); o != nil || err != nil || w.class == unexpected || cc.planIsUnsent() {
-			return o, err
-		}
-	}
-
-	return nil, cc.permanentError(ctx)
-}
-
-// lookup returns a reader that is at least as current as the last response.
-func (cc *commitCall) lookup() lookup {
-	return lookup{store: cc.store, conn: cc.conn, partition: cc.plan.partition, documentID: cc.commit.DocumentID,
-		sessionToken: cc.last.response.sessionToken}
-}
-
-// writeResult is the result of one write.
-type writeResult struct {
-	result
-	// index is the position of the operation that determined the result.
-	index int
-	// etag is the ETag that the first operation returned.
-	etag string
-	// results has one entry per batch operation.
-	results []batchResult
-	// outOfTime is true if the operation timed out, which ends the retries.
-	outOfTime bool
-}
-
-// failedOnChange reports whether the batch failed on a change's precondition.
-func (w writeResult) failedOnChange() bool {
-	return (w.op == opBatchChange || w.op == opDelete) &&
-		(w.class == exists || w.class == preconditionFailed || w.class == absent)
-}
-
 // write sends a plan once. A single create and an outbox delete are point operations, because a
 // batch costs twice the CPU. Other deletes stay in a batch: outside one, a proxy's 404 would look
 // like success.
@@ -339,6 +129,204 @@ func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult
 	}
 
 	return w
+}
+
+// handleConflict handles a write that failed because one of the message's documents exists.
+func (cc *commitCall) handleConflict(ctx context.Context) (*worker.Outcome, error) {
+	cc.conflicts++
+	ids, i := cc.plan.recordIDs(), cc.last.index
+	if i < cc.plan.records {
+		// Read the conflicting document first. If it has expired, another may carry the record.
+		ids = slices.Concat(ids[i:], ids[:i])
+	}
+
+	r, err := cc.lookup().record(ctx, ids)
+	if r != nil && r.Attempt == "" && cc.embedsRecord() { // a change with this key may have written it
+		var implied *worker.Record
+		implied, err = cc.impliedRecord(ctx)
+		if err != nil {
+			return nil, err
+		}
+		r = cmp.Or(implied, r)
+	}
+
+	unconfirmed := isUnconfirmed(err)
+	if err != nil && !unconfirmed {
+		return nil, err
+	}
+	if o, err := cc.handleExisting(ctx, r); o != nil || err != nil || cc.planIsUnsent() {
+		return o, err
+	}
+	if i >= cc.plan.records && !unconfirmed {
+		// A unique key can reject a document whose id is free, so confirm that the part exists.
+		found, err := cc.lookup().get(ctx, cc.failedOperation().ID)
+		if err != nil {
+			return nil, err
+		}
+		if found.document != nil {
+			cc.store.pendingProbe.Store(nil)
+			return &worker.Outcome{Blocking: cc.failedOperation().name}, nil
+		}
+	}
+
+	if cc.conflicts >= maxConflicts {
+		err := cc.unreadConflictError(ctx)
+		if !unconfirmed && len(cc.conn.layout.uniqueKeys) > 0 {
+			err = cc.conflicting(err)
+		}
+		return nil, err
+	}
+
+	return nil, nil
+}
+
+// handleExisting handles the record that a lookup found, which may be nil. If it is this attempt's
+// claim or a released one, the plan is revised to replace it.
+func (cc *commitCall) handleExisting(ctx context.Context, r *worker.Record) (*worker.Outcome, error) {
+	switch {
+	case r == nil:
+		return nil, nil
+	case r.Claim == nil:
+		return &worker.Outcome{Existing: r}, nil
+	}
+
+	c := cc.commit.Claim
+	own := r.Attempt == cc.commit.Attempt
+	claims := cc.state == stateClaimed
+
+	switch {
+	case c != nil && r.Claim.ETag == c.ETag: // finding the version being replaced proves nothing
+		return nil, nil
+	case own && claims && cc.isStored(r):
+		return &worker.Outcome{Claim: r.Claim}, nil
+	case own && c != nil && (claims || !r.Claim.Released):
+		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number)
+	case r.Claim.Released && (c == nil || c.ETag == ""):
+		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number+1)
+	}
+
+	return &worker.Outcome{Existing: r}, nil
+}
+
+// successOutcome returns the outcome of a successful write.
+func (cc *commitCall) successOutcome() *worker.Outcome {
+	if cc.state == stateClaimed {
+		claim := *cc.commit.Claim
+		claim.ETag = cc.last.etag
+		return &worker.Outcome{Claim: &claim}
+	}
+	return &worker.Outcome{Created: cc.state == "", Stale: cc.state == stateStale, Written: cc.snapshot()}
+}
+
+// lookup returns a reader that is at least as current as the last response.
+func (cc *commitCall) lookup() lookup {
+	return lookup{store: cc.store, conn: cc.conn, partition: cc.plan.partition, documentID: cc.commit.DocumentID,
+		sessionToken: cc.last.response.sessionToken}
+}
+
+// execute runs a commitCall on the store's connection and counts its requests.
+func (s *Store) execute(ctx context.Context, cc *commitCall) (worker.Outcome, error) {
+	ctx, cc.stats = withRequestStats(ctx)
+	conn, err := s.connection(ctx)
+	if err != nil {
+		return worker.Outcome{}, err
+	}
+
+	s.checkTypes(ctx, cc.commit.Documents)
+
+	cc.store = s
+	cc.conn = conn
+	if err := cc.makePlan(ctx); err != nil {
+		return worker.Outcome{}, err
+	}
+
+	cc.warnOfContentTTL(ctx)
+
+	run := cc.writeWithRetries
+	if cc.needsReceipt() {
+		run = cc.commitWithReceipt
+	}
+
+	o, err := run(ctx)
+	if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
+		u.Ambiguous = cc.stats.unconfirmedWrites > 0 // an earlier write may have succeeded
+	}
+	if o == nil {
+		o = &worker.Outcome{}
+	}
+
+	o.Unanswered = err != nil && cc.stats.unconfirmedWrites > 0
+	o.Calls = cc.stats.count
+	o.Charge = cc.stats.charge
+	return *o, err
+}
+
+// maxTries bounds the writes of one commit. With full jitter the pauses between them take less than
+// a second on average.
+const maxTries = 6
+
+// conflictDelay is the delay after a create conflicts with a document that cannot be found. An
+// expired document may have been purged by then.
+const conflictDelay = 400 * time.Millisecond
+
+// writeBackoff returns the jittered backoff between the writes of one commit.
+func writeBackoff() backoff.Policy {
+	return backoff.Policy{Base: 50 * time.Millisecond, Max: time.Second}
+}
+
+// run writes the plan until it has an outcome. A revised plan is written immediately and does not
+// count as a retry.
+func (cc *commitCall) writeWithRetries(ctx context.Context) (*worker.Outcome, error) {
+	marked, err := cc.marker(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if marked != nil {
+		return &worker.Outcome{Existing: marked}, nil
+	}
+
+	for tries := 0; tries < maxTries && !cc.last.outOfTime; {
+		if tries > 0 && !cc.planIsUnsent() && !backoff.Sleep(ctx, cc.retryDelay(tries)) {
+			break
+		}
+		if o, err := cc.tryWrite(ctx); o != nil || err != nil {
+			return o, err
+		}
+		if !cc.planIsUnsent() {
+			tries++
+		}
+	}
+
+	return nil, cc.exhaustedError(ctx)
+}
+
+func (cc *commitCall) planIsUnsent() bool { return cc.last.class == 0 }
+
+// retryDelay returns how long to wait before repeating the last write.
+func (cc *commitCall) retryDelay(tries int) time.Duration {
+	if cc.last.class == exists && cc.last.op != opBatchChange {
+		return conflictDelay
+	}
+	return writeBackoff().Wait(tries - 1)
+}
+
+// writeResult is the result of one write.
+type writeResult struct {
+	result
+	// index is the position of the operation that determined the result.
+	index int
+	// etag is the ETag that the first operation returned.
+	etag string
+	// results has one entry per batch operation.
+	results []batchResult
+	// outOfTime is true if the operation timed out, which ends the retries.
+	outOfTime bool
+}
+
+// failedOnChange reports whether the batch failed on a change's precondition.
+func (w writeResult) failedOnChange() bool {
+	return (w.op == opBatchChange || w.op == opDelete) &&
+		(w.class == exists || w.class == preconditionFailed || w.class == absent)
 }
 
 func writeBatch(ctx context.Context, conn *connection, key azcosmos.PartitionKey, p plan) writeResult {

@@ -1,10 +1,8 @@
 package cosmosstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
@@ -17,53 +15,49 @@ const maxConflicts = 2
 // failedOperation returns the operation on which the last write failed.
 func (cc *commitCall) failedOperation() planned { return cc.plan.operations[cc.last.index] }
 
-// handleConflict handles a write that failed because one of the message's documents exists.
-func (cc *commitCall) handleConflict(ctx context.Context) (*worker.Outcome, error) {
-	cc.conflicts++
-	ids, i := cc.plan.recordIDs(), cc.last.index
-	if i < cc.plan.records {
-		// Read the conflicting document first. If it has expired, another may carry the record.
-		ids = slices.Concat(ids[i:], ids[:i])
+// handleFailure handles a write that is not known to have succeeded.
+func (cc *commitCall) handleFailure(ctx context.Context) (*worker.Outcome, error) {
+	w := cc.last
+	if w.op.inBatch() {
+		cc.stats.unconfirmedWrites-- // the response confirms a rollback
 	}
-
-	r, err := cc.lookup().record(ctx, ids)
-	if r != nil && r.Attempt == "" && cc.embedsRecord() { // a change with this key may have written it
-		var implied *worker.Record
-		implied, err = cc.impliedRecord(ctx)
-		if err != nil {
-			return nil, err
-		}
-		r = cmp.Or(implied, r)
-	}
-
-	unconfirmed := isUnconfirmed(err)
-	if err != nil && !unconfirmed {
-		return nil, err
-	}
-	if o, err := cc.handleExisting(ctx, r); o != nil || err != nil || cc.planIsUnsent() {
-		return o, err
-	}
-	if i >= cc.plan.records && !unconfirmed {
-		// A unique key can reject a document whose id is free, so confirm that the part exists.
-		found, err := cc.lookup().get(ctx, cc.failedOperation().ID)
-		if err != nil {
-			return nil, err
-		}
-		if found.document != nil {
-			cc.store.pendingProbe.Store(nil)
-			return &worker.Outcome{Blocking: cc.failedOperation().name}, nil
-		}
-	}
-
-	if cc.conflicts >= maxConflicts {
-		err := cc.unreadConflictError(ctx)
-		if !unconfirmed && len(cc.conn.layout.uniqueKeys) > 0 {
-			err = cc.conflicting(err)
-		}
+	if err := cc.resolveSkippedVersion(ctx); err != nil || cc.planIsUnsent() {
 		return nil, err
 	}
 
-	return nil, nil
+	switch {
+	case cc.checksForbidden():
+		cc.checksDenied = true
+		return nil, cc.makePlan(ctx)
+	case cc.bodyMayBeAtFault():
+		cc.omitBody = true
+		return nil, cc.makePlan(ctx)
+	case w.failedOnChange():
+		return cc.handleFailedChange(ctx)
+	case w.class == exists:
+		return cc.handleConflict(ctx)
+	case w.class == ambiguous, w.class == contended:
+		return nil, nil
+	case w.class != unavailable && w.response.failure != notAtomic:
+		cc.store.logUnexpected(ctx, w.result, cc.commit.DocumentID)
+	}
+
+	specificToMessage := w.class == clientError || w.class == tooLarge || w.class == partitionFull
+	if w.class == unexpected || cc.stats.unconfirmedWrites > 0 && specificToMessage {
+		// The response is inconclusive or an earlier one was lost, so the commit may exist.
+		r, err := cc.lookup().record(ctx, cc.plan.recordIDs())
+		if w.class == unexpected && isUnconfirmed(err) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if o, err := cc.handleExisting(ctx, r); o != nil || err != nil || w.class == unexpected || cc.planIsUnsent() {
+			return o, err
+		}
+	}
+
+	return nil, cc.permanentError(ctx)
 }
 
 // handleFailedChange handles a batch that failed on a change or a read check. The inbox record comes

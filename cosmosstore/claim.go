@@ -95,14 +95,43 @@ func (d document) claim(request map[string]json.RawMessage, now time.Time) *work
 	return c
 }
 
+// handleExistingClaim handles an inbox record that is a claim. If it is this attempt's claim or a
+// released one, the plan is revised to replace it. Any other is in the way, like a committed
+// record.
+//
+// Suppose that a renewal is stored and its response is lost. The commit of the same attempt then
+// fails on the old ETag, finds its own attempt ID in the claim, and is written again with the new
+// ETag.
+func (cc *commitCall) handleExistingClaim(ctx context.Context, r *worker.Record) (*worker.Outcome, error) {
+	held := cc.commit.Claim
+	own := r.Attempt == cc.commit.Attempt
+	writesClaim := cc.state == stateClaimed
+
+	switch {
+	case held != nil && r.Claim.ETag == held.ETag: // finding the version being replaced proves nothing
+		return nil, nil
+	case own && writesClaim && cc.isStored(r):
+		return &worker.Outcome{Claim: r.Claim}, nil
+	case own && held != nil && (writesClaim || !r.Claim.Released):
+		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number)
+	case r.Claim.Released && (held == nil || held.ETag == ""):
+		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number+1)
+	}
+
+	return &worker.Outcome{Existing: r}, nil
+}
+
 // isStored reports whether r, this attempt's claim, needs no further write. An earlier write may
 // hold other steps, or have used up its lease during an outage.
 func (cc *commitCall) isStored(r *worker.Record) bool {
-	c := cc.commit.Claim
-	fresh := c.Lease == 0 || !r.Claim.Over && time.Since(r.Claim.Since) < c.Lease/3
-	return fresh && r.Claim.Released == c.Released && r.Claim.Lease == c.Lease &&
-		r.Claim.DeadLettered == c.DeadLettered && r.Claim.OnceOnly == c.OnceOnly && r.Claim.Awaiting == c.Awaiting &&
-		slices.Equal(encodeSteps(r.Steps), encodeSteps(cc.commit.Steps))
+	stored, wanted := r.Claim, cc.commit.Claim
+
+	fresh := wanted.Lease == 0 || !stored.Over && time.Since(stored.Since) < wanted.Lease/3
+	sameState := stored.Released == wanted.Released && stored.Lease == wanted.Lease &&
+		stored.DeadLettered == wanted.DeadLettered && stored.OnceOnly == wanted.OnceOnly &&
+		stored.Awaiting == wanted.Awaiting
+
+	return fresh && sameState && slices.Equal(encodeSteps(r.Steps), encodeSteps(cc.commit.Steps))
 }
 
 // replaceClaim revises the plan to replace this version of the record, or to create it if etag is

@@ -76,13 +76,13 @@ type class int
 const (
 	// done: the operation had its effect, or the document was read.
 	done class = iota + 1
-	// exists: a document with the id, or with a unique key, exists already.
+	// exists: 409 Conflict. A document with the id, or with a unique key, exists already.
 	exists
 	// absent: there is no such document, or a replica has not seen it yet.
 	absent
 	// lagging: no replica has reached the session token yet.
 	lagging
-	// contended: nothing happened, and a short random wait helps.
+	// contended: 449 Retry With. Nothing happened, and a short random wait helps.
 	contended
 	// ambiguous: a write may have happened. It is safe to retry, because it carries its attempt ID.
 	ambiguous
@@ -96,8 +96,8 @@ const (
 	partitionFull
 	// misconfigured: nothing can be stored until an operator fixes the configuration.
 	misconfigured
-	// clientError: the request was rejected with an ambiguous status. Reading another document shows
-	// whether the cause is this message or the whole store.
+	// clientError: a 4xx status, such as 400 or 401, whose cause may be this message or the whole
+	// store. A probe helps to tell: see [commitCall.probeAfterFailure].
 	clientError
 	// preconditionFailed: an ETag or a patch condition did not match.
 	preconditionFailed
@@ -145,7 +145,7 @@ var statusRules = []statusRule{
 	{nil, http.StatusTooManyRequests, 0, unavailable, ""},
 	{nil, 449, 0, contended, ""}, // Retry With: concurrent writes collided
 
-	// During a failover, a region may reject writes (3) or no longer host the account (1008).
+	// During a failover, a region may accept no writes (3) or no longer host the account (1008).
 	{nil, http.StatusForbidden, 3, unavailable, ""},
 	{nil, http.StatusForbidden, 1008, unavailable, ""},
 	{nil, http.StatusForbidden, 1014, partitionFull, ""},

@@ -33,7 +33,7 @@ func TestClassify_Statuses(t *testing.T) {
 		{"204 is unexpected", 204, 0, always(unexpected)},
 		{"304 is unexpected although azcosmos accepts it", 304, 0, always(unexpected)},
 		{"302 comes from a proxy", 302, 0, always(unexpected)},
-		{"400 is rejected", 400, 0, always(clientError)},
+		{"400 is a client error", 400, 0, always(clientError)},
 		{
 			"400/1001 is a wrong partition key",
 			400,
@@ -80,7 +80,7 @@ func TestClassify_Statuses(t *testing.T) {
 		{"503 may have happened", 503, 0, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
 		{"504 may have happened", 504, 0, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
 		{"507 may have happened", 507, 0, [5]class{ambiguous, ambiguous, ambiguous, unavailable, unavailable}},
-		{"unknown 4xx is rejected", 418, 0, always(clientError)},
+		{"unknown 4xx is a client error", 418, 0, always(clientError)},
 		{"no status", 0, 0, always(unexpected)},
 	}
 

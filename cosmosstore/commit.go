@@ -14,90 +14,112 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
+// A commit is one create, and a read if that create conflicts:
+//
+//  1. The create. [Store.write] sends one CreateItem, or one transactional batch for an order with
+//     lines. The first document holds the inbox record, and its id is derived from the message's
+//     key.
+//  2. The 409. If that id exists, Cosmos DB stores nothing and responds with 409 Conflict, which
+//     leads to [commitCall.handleConflict].
+//  3. The read. [commitCall.readExisting] reads the inbox record that is in the way. The store does
+//     not compare it with the message: [worker.Judge] does.
+//
+// Suppose that worker A creates an order and crashes before it completes the message. Worker B
+// receives the message again and derives the same id. Its create can only conflict, and it finds
+// A's record, which was stored in the same write as the order.
+//
+// A plain order, whose handler reads nothing and only returns new documents, needs nothing else.
+// The optional features are detours, each marked with its name where it leaves this path:
+//
+//   - Changes, if the handler modifies stored documents (change.go).
+//   - Validated reads, if the handler has read documents (readset.go).
+//   - Fences, if a document that it reads or changes expires (fence.go).
+//   - Versions, if it has called SetVersion (version.go).
+//   - Embedded records, if a change concerns a document or key that a create may have used
+//     (record_keep.go, record_mixed.go).
+//   - Receipts, for a change in a container that is partitioned on /id (receipt.go).
+//   - Claims, if the message is claimed before its handler runs (claim.go).
+//   - The outbox, if the handler sends messages. It is one more create in the batch (outbox.go).
+
 // Commit implements [worker.Store]. A single document is one create; anything else is a
-// transactional batch that begins with the inbox record. An ambiguous write is repeated with the
-// same attempt ID.
+// transactional batch that begins with the inbox record. If the key has an inbox record already,
+// Commit stores nothing and returns that record as [worker.Outcome.Existing]. A write that gets no
+// response is repeated with the same attempt ID, by which [worker.Judge] recognises its record.
 func (s *Store) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, error) {
 	if len(c.Documents) > 0 && c.Documents[0].TTL > 0 && !s.opts.InboxRecords {
-		s.checkLifetime(ctx, c.Documents[0])
+		s.checkLifetime(ctx, c.Documents[0]) // only warns, if the record would expire too early
 	}
 	return s.execute(ctx, &commitCall{commit: c})
 }
 
-// commitCall holds the state of one commit across its writes. A method that returns neither an
-// outcome nor an error asks for another write.
+// A commitCall holds the state of one call of [Store.Commit] or [Store.Claim]. [Store.execute]
+// encodes the commit as a plan, and [commitCall.writeWithRetries] calls [commitCall.tryWrite] until
+// there is a result. A method that returns neither an outcome nor an error has no result yet.
 type commitCall struct {
 	store  *Store
 	conn   *connection
 	stats  *requestStats
 	commit worker.Commit
+	// plan holds the operations to send.
+	plan plan
+	// last is the result of the plan's latest write. It is zero until the plan has been sent.
+	last writeResult
+	// conflicts counts the writes that have failed with 409.
+	conflicts int
+
+	// The other fields serve optional features, and stay zero for a plain order.
+
 	// state is the inbox record's state: empty for a normal commit, stateClaimed or stateStale.
 	state string
-	plan  plan
-	// last is the plan's latest write. It is zero before the first.
-	last      writeResult
-	conflicts int
-	// storeReads are documents that the plan depends on and the handler did not read. If one changes,
-	// the commit is planned again without a new run.
+	// storeReads are documents that the plan depends on and the handler did not read. If one
+	// changes, the commit is planned again without running the handler again.
 	storeReads []worker.Read
 	// lastStoreRead is the latest of them as it is stored.
 	lastStoreRead readResult
-	// checksDenied is true once a batch with read checks was forbidden.
+	// checksDenied is true once a batch with read checks has failed with 403.
 	checksDenied bool
-	// omitBody is true once a write with the kept body was too large.
+	// omitBody is true once a write was too large with the body that [Options.KeepBodies] adds.
 	omitBody bool
 	// receipt is written with the change, unless it is nil.
 	receipt *receipt
 }
 
-// try writes the plan once.
+// tryWrite sends the plan once, and interprets the response.
 func (cc *commitCall) tryWrite(ctx context.Context) (*worker.Outcome, error) {
-	if cc.last.failedOnChange() { // the plan depends on an outdated read
-		cc.storeReads = nil
-		if err := cc.makePlan(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if err := cc.resolveVersion(ctx); err != nil {
-		return nil, err
-	}
-	if r, err := cc.findOtherRecord(ctx); r != nil || err != nil {
-		return &worker.Outcome{Existing: r}, err
-	}
-	if err := cc.readOverwrittenRecord(ctx); err != nil {
-		return nil, err
-	}
-	if err := cc.readFences(ctx); err != nil {
-		return nil, err
-	}
-	if o, err := cc.reread(ctx); o != nil || err != nil {
+	// For a plain order, this sends no request and changes nothing.
+	if o, err := cc.prepareOptionalFeatures(ctx); o != nil || err != nil {
 		return o, err
 	}
 
-	if len(cc.plan.operations) == 0 {
+	// The create.
+	cc.last = cc.store.write(ctx, cc.conn, cc.plan)
+	if cc.last.class == done {
+		cc.rememberChecksDenied(ctx) // Validated reads: only if the role has denied their checks.
 		return cc.successOutcome(), nil
 	}
-	if err := cc.saveReplacedReceipt(ctx); err != nil {
+
+	cc.stats.noteRollback(cc.last)
+
+	// Versions: if a versioned patch is outdated, the commit is stale, whatever else has failed.
+	if err := cc.resolveSkippedVersion(ctx); err != nil || cc.planIsUnsent() {
 		return nil, err
 	}
 
-	cc.last = cc.store.write(ctx, cc.conn, cc.plan)
-	if cc.last.class != done {
-		return cc.handleFailure(ctx)
+	// The 409.
+	if cc.last.createConflicted() {
+		return cc.handleConflict(ctx)
 	}
-
-	cc.rememberChecksDenied(ctx)
-	return cc.successOutcome(), nil
+	return cc.handleFailure(ctx)
 }
 
-// write sends a plan once. A single create and an outbox delete are point operations, because a
-// batch costs twice the CPU. Other deletes stay in a batch: outside one, a proxy's 404 would look
-// like success.
+// write sends a plan once: as one CreateItem if it is a single new document, and otherwise as one
+// transactional batch, which stores all of its operations or none. A batch of one would cost twice
+// the CPU.
 func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult {
 	ctx, cancel := limitOperation(ctx)
 	defer cancel()
 
-	if r := s.stopped.Load(); r != nil {
+	if r := s.stopped.Load(); r != nil { // the account does not roll back batches; see rollback.go
 		return writeResult{result: *r}
 	}
 
@@ -108,103 +130,68 @@ func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult
 		resp, err := conn.container.CreateItem(withOperation(ctx, opCreate), key, first.body, nil)
 		w = writeResult{result: resultOf(opCreate, resp.RawResponse, err), etag: string(resp.ETag)}
 	case first.Kind == worker.ChangeDelete && first.name == storable.PartOutbox:
+		// Outbox: its messages have been sent. Other deletes stay in a batch, because outside one a
+		// proxy's 404 would look like success.
 		resp, err := conn.container.DeleteItem(withOperation(ctx, opDelete), key, first.ID, nil)
 		w = writeResult{result: resultOf(opDelete, resp.RawResponse, err)}
 	default:
 		w = writeBatch(ctx, conn, key, p)
 	}
 
-	if w.response.failure == notAtomic {
-		s.stop(w.result)
-		s.markDamaged(ctx, conn)
-	}
-
+	s.updateHealth(ctx, conn, w.result)
 	w.outOfTime = ctx.Err() != nil
-	switch w.class {
-	case done, preconditionFailed, absent:
-		s.pendingProbe.Store(nil)
-	case exists: // proves nothing until the conflicting document is found
-	default:
-		s.requireProbe(w.op)
-	}
-
 	return w
 }
 
-// handleConflict handles a write that failed because one of the message's documents exists.
+// handleConflict handles the 409 of a create: one of the message's documents exists.
 func (cc *commitCall) handleConflict(ctx context.Context) (*worker.Outcome, error) {
 	cc.conflicts++
-	ids, i := cc.plan.recordIDs(), cc.last.index
-	if i < cc.plan.records {
+
+	existing, unconfirmed, err := cc.readExisting(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	// A duplicate and a message with other content both end here.
+	if o, err := cc.handleExisting(ctx, existing); o != nil || err != nil || cc.planIsUnsent() {
+		return o, err
+	}
+	return cc.handleUnexplainedConflict(ctx, unconfirmed)
+}
+
+// readExisting reads the inbox record with which the last write has conflicted, or returns nil if
+// it finds none. unconfirmed is true if a replica lacks a document, and the primary could not
+// confirm that it is absent.
+func (cc *commitCall) readExisting(ctx context.Context) (r *worker.Record, unconfirmed bool, err error) {
+	ids := cc.plan.recordIDs() // for a plain order, only the id of its first document
+	if i := cc.last.index; i < cc.plan.records {
 		// Read the conflicting document first. If it has expired, another may carry the record.
 		ids = slices.Concat(ids[i:], ids[:i])
 	}
 
-	r, err := cc.lookup().record(ctx, ids)
-	if r != nil && r.Attempt == "" && cc.embedsRecord() { // a change with this key may have written it
-		var implied *worker.Record
-		implied, err = cc.impliedRecord(ctx)
-		if err != nil {
-			return nil, err
-		}
-		r = cmp.Or(implied, r)
+	r, err = cc.lookup().record(ctx, ids)
+
+	// Embedded records: a document without a record may be the work of a change with the same key,
+	// whose record is elsewhere.
+	if r != nil && r.Attempt == "" && cc.embedsRecord() {
+		implied, err := cc.impliedRecord(ctx)
+		return cmp.Or(implied, r), false, err
 	}
 
-	unconfirmed := isUnconfirmed(err)
-	if err != nil && !unconfirmed {
-		return nil, err
+	if isUnconfirmed(err) {
+		return r, true, nil
 	}
-	if o, err := cc.handleExisting(ctx, r); o != nil || err != nil || cc.planIsUnsent() {
-		return o, err
-	}
-	if i >= cc.plan.records && !unconfirmed {
-		// A unique key can reject a document whose id is free, so confirm that the part exists.
-		found, err := cc.lookup().get(ctx, cc.failedOperation().ID)
-		if err != nil {
-			return nil, err
-		}
-		if found.document != nil {
-			cc.store.pendingProbe.Store(nil)
-			return &worker.Outcome{Blocking: cc.failedOperation().name}, nil
-		}
-	}
-
-	if cc.conflicts >= maxConflicts {
-		err := cc.unreadConflictError(ctx)
-		if !unconfirmed && len(cc.conn.layout.uniqueKeys) > 0 {
-			err = cc.conflicting(err)
-		}
-		return nil, err
-	}
-
-	return nil, nil
+	return r, false, err
 }
 
-// handleExisting handles the record that a lookup found, which may be nil. If it is this attempt's
-// claim or a released one, the plan is revised to replace it.
+// handleExisting returns the outcome for the inbox record that a read has found, which may be nil.
 func (cc *commitCall) handleExisting(ctx context.Context, r *worker.Record) (*worker.Outcome, error) {
 	switch {
 	case r == nil:
 		return nil, nil
-	case r.Claim == nil:
-		return &worker.Outcome{Existing: r}, nil
+	case r.Claim != nil: // Claims: nothing is committed yet, and this commit may replace the record.
+		return cc.handleExistingClaim(ctx, r)
 	}
-
-	c := cc.commit.Claim
-	own := r.Attempt == cc.commit.Attempt
-	claims := cc.state == stateClaimed
-
-	switch {
-	case c != nil && r.Claim.ETag == c.ETag: // finding the version being replaced proves nothing
-		return nil, nil
-	case own && claims && cc.isStored(r):
-		return &worker.Outcome{Claim: r.Claim}, nil
-	case own && c != nil && (claims || !r.Claim.Released):
-		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number)
-	case r.Claim.Released && (c == nil || c.ETag == ""):
-		return nil, cc.replaceClaim(ctx, r.Claim.ETag, r.Claim.Number+1)
-	}
-
 	return &worker.Outcome{Existing: r}, nil
 }
 
@@ -218,13 +205,14 @@ func (cc *commitCall) successOutcome() *worker.Outcome {
 	return &worker.Outcome{Created: cc.state == "", Stale: cc.state == stateStale, Written: cc.snapshot()}
 }
 
-// lookup returns a reader that is at least as current as the last response.
+// lookup returns a reader for the message's documents. It has the session token of the last write,
+// so at Session consistency a replica that has not yet seen the cause of a 409 cannot answer.
 func (cc *commitCall) lookup() lookup {
 	return lookup{store: cc.store, conn: cc.conn, partition: cc.plan.partition, documentID: cc.commit.DocumentID,
 		sessionToken: cc.last.response.sessionToken}
 }
 
-// execute runs a commitCall on the store's connection and counts its requests.
+// execute plans a commit, writes it, and adds the cost of its requests to the outcome.
 func (s *Store) execute(ctx context.Context, cc *commitCall) (worker.Outcome, error) {
 	ctx, cc.stats = withRequestStats(ctx)
 	conn, err := s.connection(ctx)
@@ -232,7 +220,7 @@ func (s *Store) execute(ctx context.Context, cc *commitCall) (worker.Outcome, er
 		return worker.Outcome{}, err
 	}
 
-	s.checkTypes(ctx, cc.commit.Documents)
+	s.checkTypes(ctx, cc.commit.Documents) // only warns
 
 	cc.store = s
 	cc.conn = conn
@@ -242,26 +230,29 @@ func (s *Store) execute(ctx context.Context, cc *commitCall) (worker.Outcome, er
 
 	cc.warnOfContentTTL(ctx)
 
-	run := cc.writeWithRetries
-	if cc.needsReceipt() {
-		run = cc.commitWithReceipt
+	write := cc.writeWithRetries
+	if cc.needsReceipt() { // Receipts: the partition has no room for an inbox record.
+		write = cc.commitWithReceipt
 	}
 
-	o, err := run(ctx)
-	if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
-		u.Ambiguous = cc.stats.unconfirmedWrites > 0 // an earlier write may have succeeded
-	}
+	o, err := write(ctx)
 	if o == nil {
 		o = &worker.Outcome{}
 	}
 
-	o.Unanswered = err != nil && cc.stats.unconfirmedWrites > 0
+	// A write that got no response may have succeeded, even if the call fails.
+	mayBeStored := cc.stats.unconfirmedWrites > 0
+	if u, ok := errors.AsType[*worker.UnavailableError](err); ok {
+		u.Ambiguous = mayBeStored
+	}
+
+	o.Unanswered = err != nil && mayBeStored
 	o.Calls = cc.stats.count
 	o.Charge = cc.stats.charge
 	return *o, err
 }
 
-// maxTries bounds the writes of one commit. With full jitter the pauses between them take less than
+// maxTries bounds the tries of one commit. With full jitter the pauses between them take less than
 // a second on average.
 const maxTries = 6
 
@@ -274,9 +265,19 @@ func writeBackoff() backoff.Policy {
 	return backoff.Policy{Base: 50 * time.Millisecond, Max: time.Second}
 }
 
-// run writes the plan until it has an outcome. A revised plan is written immediately and does not
-// count as a retry.
+// writeWithRetries calls [commitCall.tryWrite] until the commit has a result.
+//
+// It repeats the write, with the same attempt ID, if the response is lost, a 5xx or unexpected,
+// after a 449 (Retry With), and after a 409 whose document cannot be found. It stops after
+// [maxTries] tries, after a write that has used up [operationTimeout], or when ctx ends. A revised
+// plan is written at once and does not count as a try.
+//
+// The loops below it, in [Store.newClient] and [throttlePolicy], cannot do this, because they
+// resend a request only if it has had no effect. A write without a response may be stored, or may
+// still arrive, which only this loop can find out by reading, or else report as
+// [worker.Outcome.Unanswered].
 func (cc *commitCall) writeWithRetries(ctx context.Context) (*worker.Outcome, error) {
+	// Only with Options.ReadMarkers: an old release may have recorded the key under another id.
 	marked, err := cc.marker(ctx)
 	if err != nil {
 		return nil, err
@@ -300,6 +301,8 @@ func (cc *commitCall) writeWithRetries(ctx context.Context) (*worker.Outcome, er
 	return nil, cc.exhaustedError(ctx)
 }
 
+// planIsUnsent reports whether the plan has not been written yet. After a failed write, that means
+// that the plan has been revised.
 func (cc *commitCall) planIsUnsent() bool { return cc.last.class == 0 }
 
 // retryDelay returns how long to wait before repeating the last write.
@@ -319,9 +322,13 @@ type writeResult struct {
 	etag string
 	// results has one entry per batch operation.
 	results []batchResult
-	// outOfTime is true if the operation timed out, which ends the retries.
+	// outOfTime is true if the write has used up its time, which ends the retries.
 	outOfTime bool
 }
+
+// createConflicted reports whether the write failed with 409 on one of the message's own documents.
+// The 409 of a change, such as an Insert, is a failed precondition instead.
+func (w writeResult) createConflicted() bool { return w.class == exists && !w.failedOnChange() }
 
 // failedOnChange reports whether the batch failed on a change's precondition.
 func (w writeResult) failedOnChange() bool {
@@ -329,6 +336,8 @@ func (w writeResult) failedOnChange() bool {
 		(w.class == exists || w.class == preconditionFailed || w.class == absent)
 }
 
+// writeBatch sends a plan as one transactional batch. If an operation fails, the result is that of
+// the operation, such as the 409 of the first create.
 func writeBatch(ctx context.Context, conn *connection, key azcosmos.PartitionKey, p plan) writeResult {
 	b := conn.container.NewTransactionalBatch(key)
 	for _, o := range p.operations {

@@ -15,54 +15,78 @@ const maxConflicts = 2
 // failedOperation returns the operation on which the last write failed.
 func (cc *commitCall) failedOperation() planned { return cc.plan.operations[cc.last.index] }
 
-// handleFailure handles a write that is not known to have succeeded.
-func (cc *commitCall) handleFailure(ctx context.Context) (*worker.Outcome, error) {
-	w := cc.last
-	if w.op.inBatch() {
-		cc.stats.unconfirmedWrites-- // the response confirms a rollback
-	}
-	if err := cc.resolveSkippedVersion(ctx); err != nil || cc.planIsUnsent() {
-		return nil, err
+// handleUnexplainedConflict handles a 409 that no inbox record accounts for. Either a later
+// document of the batch exists without the first, or the conflicting document has just expired, or
+// the 409 is about a unique key. unconfirmed is as for [commitCall.readExisting].
+func (cc *commitCall) handleUnexplainedConflict(ctx context.Context, unconfirmed bool) (*worker.Outcome, error) {
+	if failedOnPart := cc.last.index >= cc.plan.records; failedOnPart && !unconfirmed {
+		// A unique key can fail a document whose id is free, so confirm that the part exists.
+		found, err := cc.lookup().get(ctx, cc.failedOperation().ID)
+		if err != nil {
+			return nil, err
+		}
+		if found.document != nil {
+			cc.store.pendingProbe.Store(nil)
+			return &worker.Outcome{Blocking: cc.failedOperation().name}, nil
+		}
 	}
 
+	if cc.conflicts < maxConflicts {
+		return nil, nil
+	}
+
+	err := cc.unreadConflictError(ctx)
+	if !unconfirmed && len(cc.conn.layout.uniqueKeys) > 0 {
+		err = cc.conflicting(err)
+	}
+	return nil, err
+}
+
+// handleFailure handles a write that is not known to have succeeded, other than a create's 409.
+func (cc *commitCall) handleFailure(ctx context.Context) (*worker.Outcome, error) {
+	w := cc.last
 	switch {
-	case cc.checksForbidden():
+	case cc.checksForbidden(): // Validated reads: try again without their checks.
 		cc.checksDenied = true
 		return nil, cc.makePlan(ctx)
-	case cc.bodyMayBeAtFault():
+	case cc.bodyMayBeAtFault(): // Options.KeepBodies: try again without the body.
 		cc.omitBody = true
 		return nil, cc.makePlan(ctx)
-	case w.failedOnChange():
+	case w.failedOnChange(): // Changes: a stored document is not as the handler expects.
 		return cc.handleFailedChange(ctx)
-	case w.class == exists:
-		return cc.handleConflict(ctx)
-	case w.class == ambiguous, w.class == contended:
+	case w.class == ambiguous, w.class == contended: // the same write is sent again
 		return nil, nil
 	case w.class != unavailable && w.response.failure != notAtomic:
 		cc.store.logUnexpected(ctx, w.result, cc.commit.DocumentID)
 	}
 
+	// Suppose that the first write is stored and its response is lost, and a proxy answers the
+	// second with 400. That could dead-letter a committed message, so look for its record first.
 	specificToMessage := w.class == clientError || w.class == tooLarge || w.class == partitionFull
-	if w.class == unexpected || cc.stats.unconfirmedWrites > 0 && specificToMessage {
-		// The response is inconclusive or an earlier one was lost, so the commit may exist.
-		r, err := cc.lookup().record(ctx, cc.plan.recordIDs())
-		if w.class == unexpected && isUnconfirmed(err) {
-			return nil, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		if o, err := cc.handleExisting(ctx, r); o != nil || err != nil || w.class == unexpected || cc.planIsUnsent() {
-			return o, err
-		}
+	mayBeStored := w.class == unexpected || cc.stats.unconfirmedWrites > 0 && specificToMessage
+	if !mayBeStored {
+		return nil, cc.permanentError(ctx)
 	}
 
+	r, err := cc.lookup().record(ctx, cc.plan.recordIDs())
+	if w.class == unexpected && isUnconfirmed(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	o, err := cc.handleExisting(ctx, r)
+	writeAgain := w.class == unexpected || cc.planIsUnsent()
+	if o != nil || err != nil || writeAgain {
+		return o, err
+	}
 	return nil, cc.permanentError(ctx)
 }
 
-// handleFailedChange handles a batch that failed on a change or a read check. The inbox record comes
-// first in the batch, so the message is not committed yet. An earlier write that got no response
-// may still commit it, which [worker.Outcome.Unanswered] reports.
+// handleFailedChange handles a batch that failed on a change or a read check. The inbox record
+// comes first in the batch, so the message is not committed yet. An earlier write that got no
+// response may still commit it, which [worker.Outcome.Unanswered] reports.
 func (cc *commitCall) handleFailedChange(ctx context.Context) (*worker.Outcome, error) {
 	c := cc.failedOperation()
 	if c.ID == inboxRecordID(cc.commit.DocumentID) {
@@ -75,11 +99,13 @@ func (cc *commitCall) handleFailedChange(ctx context.Context) (*worker.Outcome, 
 	own, storeRead := findRead(cc.storeReads, c.ID)
 	_, handlerRead := findRead(cc.commit.Reads, c.ID)
 	gone := cc.last.class == absent
+	storeReadOutdated := storeRead && (own.ETag != "" || !gone)
+	nothingToDelete := gone && c.Kind == worker.ChangeDelete && c.ETag == "" && !handlerRead
 
 	switch {
-	case storeRead && (own.ETag != "" || !gone):
-		return nil, nil // the next try reads it again
-	case gone && c.Kind == worker.ChangeDelete && c.ETag == "" && !handlerRead:
+	case storeReadOutdated: // the next try reads it again
+		return nil, nil
+	case nothingToDelete: // the new plan checks that the document is absent instead
 		cc.storeReads = append(cc.storeReads, worker.Read{ID: c.ID})
 		return nil, cc.makePlan(ctx)
 	case c.Kind == worker.ChangeInsert && !c.expectsAbsent:
@@ -91,8 +117,8 @@ func (cc *commitCall) handleFailedChange(ctx context.Context) (*worker.Outcome, 
 	return nil, cc.handleFailedPatch(ctx, c, gone)
 }
 
-// handleFailedPatch finds out why a patch failed. The service returns the same status for its ETag, its
-// version and its condition.
+// handleFailedPatch finds out why a patch failed. The service returns the same status for its ETag,
+// its version and its condition.
 func (cc *commitCall) handleFailedPatch(ctx context.Context, c planned, gone bool) error {
 	var found readResult
 	if !gone && (c.version != nil || c.ETag != "" && c.Condition != "") {
@@ -164,6 +190,7 @@ func (cc *commitCall) conflicting(err error) error {
 	return err
 }
 
+// movedError reports that the failed operation's document has changed since it was read.
 func (cc *commitCall) movedError() error {
 	return &worker.StateMovedError{Document: cc.failedOperation().ID, Cause: &resultError{result: cc.last.result}}
 }

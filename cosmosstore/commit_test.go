@@ -49,7 +49,7 @@ func TestCommit_UsesOneBatch(t *testing.T) {
 		require.Equal(e.t, worker.Duplicate, judge(again, o, body))
 		require.Equal(e.t, []string{"line-1", "line-2", "line-3"}, o.Existing.Parts)
 		require.Empty(e.t, o.Existing.MissingParts)
-		require.Equal(e.t, 3, o.Calls, "a rejected batch, a record read and one batch read of the lines")
+		require.Equal(e.t, 3, o.Calls, "a failed batch, a record read and one batch read of the lines")
 		require.Equal(e.t, 3, e.requests(history.ExecuteBatch))
 		require.Equal(e.t, 1, e.requests(history.ReadDocument))
 	})

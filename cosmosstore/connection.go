@@ -181,7 +181,7 @@ func (s *Store) open(ctx context.Context, conn *connection) (err error) {
 	return s.checkRegions(ctx)
 }
 
-// checkRegions rejects an account with multi-region writes.
+// checkRegions fails for an account with multi-region writes.
 func (s *Store) checkRegions(ctx context.Context) error {
 	if s.requests.multiRegionWrites.Load() {
 		return storeError(ctx, resultOf(opReadContainer, nil, errMultiRegionWrites))
@@ -214,6 +214,19 @@ func (s *Store) readContainer(ctx context.Context, conn *connection) (azcosmos.C
 }
 
 // newClient returns a client that has not sent anything yet.
+//
+// The SDK has the retry loop between [commitCall.writeWithRetries] and [throttlePolicy]. It repeats
+// one HTTP request, and has two parts:
+//
+//   - azcosmos repeats a request that could not connect, follows a regional failover, and repeats a
+//     read after a timeout or a server error. Its limits cannot be configured, so the context
+//     bounds it: see [operationTimeout].
+//   - azcore repeats, at most MaxRetries times, the failures that azcosmos passes on as retriable.
+//     These are mainly the 429s that throttlePolicy leaves alone.
+//
+// throttlePolicy cannot do this, because the region and the credential's token are chosen before it
+// is called. The SDK never repeats a write that may have been applied: [requestPolicy] prevents
+// that.
 func (s *Store) newClient() (*azcosmos.Client, error) {
 	o := &azcosmos.ClientOptions{
 		ClientOptions: azcore.ClientOptions{

@@ -28,9 +28,9 @@
 // for concurrent use.
 //
 // The guarantees depend on those of Cosmos DB. Multi-region writes let two creates of one ID
-// succeed, so the store rejects such an account, both at startup and within the five minutes in
-// which azcosmos refreshes account metadata. A container that becomes incompatible is rejected
-// within the same time. With consistency weaker than strong, a forced regional failover may lose
+// succeed, so the store fails on such an account, both at startup and within the five minutes in
+// which azcosmos refreshes account metadata. It notices within the same time if the container
+// becomes incompatible. With consistency weaker than strong, a forced regional failover may lose
 // the newest documents, and their messages are then treated as new.
 //
 // Some emulators do not roll back a failed batch. Once a response shows that, such as a successful
@@ -79,7 +79,7 @@
 //
 // # Request costs
 //
-// A new message costs one create or one batch. A duplicate costs one rejected create and one read
+// A new message costs one create or one batch. A duplicate costs one failed create and one read
 // (two with separate inbox records). If it has several documents, one more batch reads the others,
 // because an order with a missing line is not a duplicate. A document that reads do not find is
 // checked again with a single-read batch, which the primary replica serves. [Store.Find] costs one
@@ -87,12 +87,19 @@
 // release is a single-replace batch. Account and container metadata are read on the first call and
 // refreshed in the background every five minutes. [worker.Outcome] counts the requests.
 //
+// A commit also validates the documents that its handler has read. That is free for a document that
+// it changes. A document that it leaves alone costs one patch, which changes only _etag and _ts but
+// appears in the change feed. An absent one costs a create and a delete, which the change feed's
+// all-versions-and-deletes mode may show with the type "placeholder". An expiring one is never
+// written, and costs two reads and up to two operations. A versioned upsert or delete costs one
+// read, and another if the document is absent. [Store.Query] costs one request besides the query.
+//
 // # Ambiguous write failures
 //
 // A write can fail in ways that may be specific to one message or affect the whole store: 400, 401,
 // 405, 413 for a small document, a malformed response, or a conflict with a missing document. Reads
 // cannot distinguish the two, since they still succeed with a read-only key and through many
-// proxies. The store therefore probes with an invalid write, which a healthy account rejects with
+// proxies. The store therefore probes with an invalid write, which a healthy account answers with
 // 400. If the probe passes, either cause remains possible, and the worker decides from the outcomes
 // of other messages; see [worker.UncertainError].
 package cosmosstore

@@ -501,7 +501,7 @@ func TestFind_DistinguishesRecordFromEntity(t *testing.T) {
 		again := pay()
 		o := e.commit(again)
 		require.Equal(t, worker.Duplicate, judged(again, o))
-		require.Equal(t, 2, o.Calls, "a rejected batch and a record read")
+		require.Equal(t, 2, o.Calls, "a failed batch and a record read")
 		require.Empty(t, o.Existing.Type)
 		require.Nil(t, o.Existing.Content)
 	})

@@ -32,7 +32,7 @@ type keyErasure struct {
 	found  bool
 	// own is one transaction in the key's partition. saved concerns the saved receipt.
 	own, saved plan
-	// unguarded lists the documents that were read before the first one that own changes.
+	// unguarded lists the documents that were read before the first one that the plan own changes.
 	unguarded []string
 }
 
@@ -87,7 +87,9 @@ func (e eraser) Erase(ctx context.Context, partition, documentID string) error {
 			return &worker.StateMovedError{Document: documentID, Cause: errReadOutdated}
 		}
 
-		// The saved receipt comes first: once it exists, no commit can save an earlier reading.
+		// The saved receipt is erased first. Suppose that a commit has read the receipt in its
+		// document and is about to save it. Once the erased one exists, that create conflicts and
+		// restores nothing.
 		written, err := l.writeErasure(ctx, k.saved)
 		if written {
 			written, err = l.writeErasure(ctx, k.own)
@@ -107,10 +109,13 @@ func (e eraser) Erase(ctx context.Context, partition, documentID string) error {
 	}
 }
 
-// confirmErasure reports whether the written plan has missed nothing. A commit is atomic, so the ETag
-// of the first changed document also vouches for those that were read after it. A commit may have
-// come between it and the earlier reads, so these are repeated. A saved receipt is in another
-// partition, for which no ETag vouches.
+// confirmErasure reports whether the written plan has missed nothing.
+//
+// Suppose that the erasure finds no inbox record, a message then commits, and the erasure goes on
+// to find and patch its outbox. The record would keep its content. So the documents that were read
+// before the first changed one are read again. Those that were read after it need not be: a commit
+// is atomic, so one that came later would have failed the patch on its ETag. A saved receipt is in
+// another partition, where no ETag helps, so its erasure is always planned again.
 func (l lookup) confirmErasure(ctx context.Context, written *keyErasure) (bool, error) {
 	if l.conn.layout.usesReceipts() {
 		return false, nil

@@ -81,9 +81,9 @@ func timeoutError(ctx context.Context, op operation, text string) error {
 	return storeError(ctx, result{op, unavailable, response{failure: timedOut, text: text}})
 }
 
-// probeAfterFailure returns the error for a rejected final write. It first probes writes, and reads
-// unless one just succeeded. If both pass, the worker decides whether the message or the store is
-// at fault.
+// probeAfterFailure returns the error for a final write whose failure may be due to the message or
+// to the whole store. It probes writes, and also reads unless the failure shows that the account is
+// reachable. If the probes pass, the worker decides from the outcomes of other messages.
 func (cc *commitCall) probeAfterFailure(ctx context.Context, code, format string, args ...any) error {
 	var err error
 	if c := cc.last.class; c != exists && c != tooLarge {
@@ -126,7 +126,9 @@ func (cc *commitCall) permanentError(ctx context.Context) error {
 			failed.Kind, failed.ID, describeOperations(failed.Operations), w.response, caveat)
 	}
 
-	if inconclusive := w.class == clientError || w.class == tooLarge && !cc.plan.large(); !inconclusive {
+	// A 413 for a small plan comes from a proxy.
+	inconclusive := w.class == clientError || w.class == tooLarge && !cc.plan.large()
+	if !inconclusive {
 		err := cc.store.failed(ctx, cc.conn, w.result)
 		if u, ok := errors.AsType[*worker.UnstorableError](err); ok {
 			u.Detail += caveat
@@ -171,8 +173,7 @@ func (cc *commitCall) exhaustedError(ctx context.Context) error {
 	return storeError(ctx, w.result)
 }
 
-// unreadConflictError returns the error for a rejected create whose conflicting document cannot be
-// found.
+// unreadConflictError returns the error for a 409 whose conflicting document cannot be found.
 func (cc *commitCall) unreadConflictError(ctx context.Context) error {
 	id, unique := cc.failedOperation().ID, cc.conn.layout.uniqueKeys
 	err := cc.probeAfterFailure(ctx, reason.ConflictUnread,

@@ -215,7 +215,7 @@ func TestParts_MissingIsNotDuplicate(t *testing.T) {
 				again := commit("1", body, lines(n)...)
 				o := e.commit(again)
 				require.Equal(e.t, worker.Duplicate, judge(again, o, body))
-				require.Equal(e.t, 1+1+1, o.Calls, "a rejected batch, a record read and one batch read of the lines")
+				require.Equal(e.t, 1+1+1, o.Calls, "a failed batch, a record read and one batch read of the lines")
 				last := fmt.Sprintf("line-%d", n)
 				e.account.DeleteDocument(database, container, identity.PartDocumentID("1", last))
 				again = commit("1", body, lines(n)...)

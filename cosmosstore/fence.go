@@ -16,9 +16,15 @@ import (
 // A read of an expiring document cannot be validated by a write to it. Any write restarts the TTL,
 // and lowering the ttl member to compensate would shorten the document's life after the next write.
 //
-// A fence document stands in for it. A commit that changes the document also writes its fence. A
-// commit that only read it reads the fence, rereads the document, and validates the fence in its
-// batch. The reread catches every earlier change, and the fence those that race with the batch.
+// A fence is a small document that is checked in its place. A commit that changes the expiring
+// document also upserts the fence, which costs one operation. Suppose that message accept reads an
+// expiring offer and returns an order, while message withdraw changes the offer:
+//
+//  1. Before its write, accept reads the fence and then the offer again. That detects any change
+//     made while its handler ran.
+//  2. withdraw commits, which changes the offer and the fence.
+//  3. The batch of accept fails on its check of the fence. Its next try reads both again and finds
+//     the changed offer, so its handler runs again.
 const (
 	partFence = "fence"
 	// typeFence is one that older replicas and other readers already exclude from their queries.
@@ -40,7 +46,7 @@ func (l layout) expires(content []byte) bool {
 	if content == nil || l.defaultTTL == nil {
 		return false
 	}
-	if !bytes.Contains(content, []byte(storable.MemberTTL)) { // spares most commits the decoding
+	if !bytes.Contains(content, []byte(storable.MemberTTL)) { // most commits need no decoding
 		return l.defaultLifetime() > 0
 	}
 	return cmp.Or(valueOf[document](content).ttl(), l.defaultLifetime()) > 0
@@ -48,8 +54,9 @@ func (l layout) expires(content []byte) bool {
 
 // fenceWrites returns an upsert of the fence of each changed document that is known to expire.
 func (l layout) fenceWrites(partition string, changes []worker.Change, reads []worker.Read) []planned {
-	// Without a default TTL, a blind change cannot tell whether the stored document expires. A
-	// single one can be ordered after a commit that misses it, so it is spared the extra write.
+	// Without a default TTL, a change of a document that was not read cannot tell whether it
+	// expires. If that is the commit's only change and it has read nothing, it needs no fence: a
+	// reader that misses it can count as having come first.
 	if len(changes) == 1 && len(reads) == 0 && l.defaultLifetime() == 0 {
 		return nil
 	}
@@ -68,8 +75,8 @@ func (l layout) fenceWrites(partition string, changes []worker.Change, reads []w
 	return writes
 }
 
-// readFences makes the plan depend on the fences of the expiring documents that it only read. It
-// must precede their reread.
+// readFences makes the plan depend on the fences of the expiring documents that the handler has
+// only read. It must precede their reread.
 func (cc *commitCall) readFences(ctx context.Context) error {
 	known := len(cc.storeReads)
 	for _, read := range cc.plan.rereads {

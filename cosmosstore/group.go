@@ -208,9 +208,7 @@ func (g *group) Commit(ctx context.Context) (worker.Outcome, error) {
 		return outcome, nil
 	}
 
-	if w.op.inBatch() {
-		stats.unconfirmedWrites-- // the response reports a rollback
-	}
+	stats.noteRollback(w)
 	if stats.unconfirmedWrites > 0 {
 		return outcome, &worker.UnavailableError{Ambiguous: true, Cause: &resultError{result: w.result}}
 	}

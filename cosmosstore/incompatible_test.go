@@ -128,7 +128,7 @@ func TestIncompatible_RequestLeavesStoreReady(t *testing.T) {
 	}
 }
 
-// The store learns of the new partition key only from a rejected write.
+// The store learns of the new partition key only from a failed write.
 func TestIncompatible_RecreatedContainer(t *testing.T) {
 	for _, path := range []string{"/id", "/order", "/line/id", "/tenant", "/type"} {
 		for name, set := range map[string]func(*cosmosstore.Options){

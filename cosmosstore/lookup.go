@@ -15,7 +15,9 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// lookup reads the documents of one message.
+// A lookup reads the documents of one message. It has two ways to read one: [lookup.get] asks any
+// replica, which is cheaper and may be outdated, and [lookup.current] asks the primary replica,
+// which has every completed write.
 type lookup struct {
 	store        *Store
 	conn         *connection
@@ -126,6 +128,7 @@ func (s *Store) lookup(ctx context.Context, partition, documentID string) (looku
 	return lookup{store: s, conn: conn, partition: cmp.Or(partition, documentID), documentID: documentID}, err
 }
 
+// find returns the inbox record from a marker, from one of ids or from a receipt, in that order.
 func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
 	r, err := l.marker(ctx)
 	if r == nil && err == nil {
@@ -147,7 +150,8 @@ func (l lookup) find(ctx context.Context, ids []string) (worker.Record, error) {
 	return *r, nil
 }
 
-// record returns the inbox record in the first readable document of ids, or nil if none exists.
+// record returns the inbox record in the first readable document of ids, or nil if none exists. A
+// document that another program wrote yields a record without an attempt ID.
 func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error) {
 	var readErr error
 	for i, id := range ids {
@@ -157,7 +161,8 @@ func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error
 			readErr = err
 		case err != nil:
 			return nil, err
-		case readErr != nil && found.attempt() == "": // an ordinary document cannot stand in for it
+		case readErr != nil && found.attempt() == "":
+			// The record may be in the unreadable document, so one without a record proves nothing.
 		case found.document != nil:
 			l.store.pendingProbe.Store(nil)
 			l.sessionToken = found.response.sessionToken
@@ -209,7 +214,8 @@ func isUncertain(err error) bool {
 	return ok
 }
 
-// recordFrom adds the content and the missing parts to a record.
+// recordFrom decodes the inbox record in a document. It adds the content of the first document,
+// which a separate record lacks, and lists the missing parts, such as the lines of an order.
 func (l lookup) recordFrom(ctx context.Context, found readResult) (*worker.Record, error) {
 	// Another call may have stopped the store since this one began, after writing this very record.
 	if err := l.store.stopError(ctx); err != nil {

@@ -47,13 +47,13 @@ type Options struct {
 	ManifestOnly bool
 
 	// Types lists the document types the handler returns, if known, starting with the first
-	// document's. An incompatible container is then rejected at startup instead of at the first
+	// document's. An incompatible container is then reported at startup instead of at the first
 	// affected message. Multiple types count as documents of one message, which rules out a
 	// container partitioned by /id. Without InboxRecords, a handler that returns both documents and
 	// WithoutRecord changes must list them, so that the two collide for one key.
 	Types []string
 	// Outbox declares that the handler sends messages, which are kept in an extra document until
-	// sent. Its only effect is to reject an incompatible container at startup.
+	// sent. Its only effect is to report an incompatible container at startup.
 	Outbox bool
 	// Claims declares that the worker uses claims. Its only effect is that [Store.Check] reports a
 	// missing index for listing them.

@@ -146,7 +146,11 @@ func (s *outboxScan) query(ctx context.Context, rangeID string) error {
 }
 
 // outboxPage reads one page and returns the continuation token of the next.
-func (s *Store) outboxPage(ctx context.Context, rangeID string, continuation *string) ([]worker.Unsent, *string, error) {
+func (s *Store) outboxPage(
+	ctx context.Context,
+	rangeID string,
+	continuation *string,
+) ([]worker.Unsent, *string, error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 

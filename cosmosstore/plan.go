@@ -18,14 +18,15 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// plan is one encoded transaction, validated against the service limits.
+// A plan is the operations of one write to one logical partition, encoded and validated against the
+// service limits.
 type plan struct {
 	partition  string
 	operations []planned
-	// records is the number of leading operations whose documents carry the record: the inbox
-	// record, the first document and the outbox.
+	// records is the number of leading operations whose documents carry the inbox record. A plain
+	// order has one, its first document. A separate inbox record and an outbox each add one.
 	records int
-	// checked is true if some operations only validate reads.
+	// checked is true if some operations only validate reads or write fences.
 	checked bool
 	// rereads are the handler's reads that no operation validates.
 	rereads []worker.Read
@@ -33,7 +34,7 @@ type plan struct {
 	keepsBody bool
 }
 
-// planned is one encoded operation.
+// planned is one encoded operation of a plan.
 type planned struct {
 	worker.Change
 	name  string // the part name, if any
@@ -79,10 +80,15 @@ func (o planned) addTo(b *azcosmos.TransactionalBatch) {
 	}
 }
 
-// compose plans a commit, or only its inbox record if state is set. It returns an UnstorableError
-// if no container could hold it, and a MisconfiguredError if this one cannot.
+// compose plans a commit, in this order: a separate inbox record if there is one, the first
+// document, the outbox, the other documents and the changes. The documents that carry the record
+// come first, so a duplicate fails on one of them. For a claim or a stale commit, state is set, and
+// only the inbox record is planned.
+//
+// It returns an UnstorableError if no container could hold the commit, and a MisconfiguredError if
+// this one cannot.
 func (l layout) compose(c worker.Commit, state string, now time.Time) (plan, error) {
-	if c.ImpliedRecord {
+	if c.ImpliedRecord { // a WithoutRecord change that needs a record after all
 		l.inboxRecords = true
 		c.WithoutRecord = l.byID() // the change carries a receipt instead
 	}
@@ -243,8 +249,8 @@ func inboxRecordID(documentID string) string {
 	return identity.PartDocumentID(documentID, storable.PartInboxRecord)
 }
 
-// checkCommit rejects a commit that does not fit the container. A MisconfiguredError pauses every
-// message, so it is only for faults that the deployment has to correct, not the handler.
+// checkCommit returns an error if a commit does not fit the container. A MisconfiguredError pauses
+// every message, so it is only for faults that the deployment has to correct, not the handler.
 func (l layout) checkCommit(c worker.Commit) error {
 	if err := storable.Check(c); err != nil {
 		return err
@@ -254,9 +260,9 @@ func (l layout) checkCommit(c worker.Commit) error {
 		return l.levelError(n)
 	}
 
-	needsRecord := len(c.Changes) > 0 || len(c.Documents) == 0 || len(c.Outcome) > 0 || c.Version != nil ||
-		c.Claim != nil || c.PartitionKey() != c.DocumentID
-	if needsRecord && !c.WithoutRecord && !l.inboxRecords {
+	onlyCreates := len(c.Documents) > 0 && len(c.Changes) == 0 && len(c.Outcome) == 0 && c.Version == nil
+	needsSeparateRecord := !onlyCreates || c.Claim != nil || c.PartitionKey() != c.DocumentID
+	if needsSeparateRecord && !c.WithoutRecord && !l.inboxRecords {
 		return l.noRecordError(c)
 	}
 

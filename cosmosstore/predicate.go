@@ -13,10 +13,11 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// diagnose suggests why the service has rejected a predicate, or returns "". The service's own
+// diagnose suggests why a predicate has failed at the service, or returns "". The service's own
 // message is not shown, because it can quote values.
 //
-// The parser is consulted only after a rejection, so it cannot block what the service accepts.
+// The parser is consulted only after such a failure, so it cannot block a predicate that the
+// service accepts.
 func diagnose(predicate string) (problem string, malformed bool) {
 	_, err := query.ParseCondition(sqltext.ConditionPrefix + "(" + predicate + ")")
 	if e, ok := errors.AsType[*query.SyntaxError](err); ok {
@@ -29,8 +30,8 @@ func diagnose(predicate string) (problem string, malformed bool) {
 	return "", false
 }
 
-// predicateError returns the error for a query that the handler is to blame for, or nil. Such an
-// error does not open the store breaker.
+// predicateError returns the error for a query that has failed through a fault of the handler, or
+// nil. Such an error does not open the store breaker.
 func predicateError(predicate string, r result) error {
 	if r.response.status != http.StatusBadRequest && r.response.status != http.StatusNotImplemented {
 		return nil
@@ -40,7 +41,7 @@ func predicateError(predicate string, r result) error {
 	return fmt.Errorf("invalid query predicate: %w", &resultError{result: r, note: problem})
 }
 
-// conditionError returns the error for a rejected patch if its condition explains the rejection, or
+// conditionError returns the error for a failed patch if its condition explains the failure, or
 // nil. caveat ends the description.
 func conditionError(c worker.Change, r result, caveat string) error {
 	if c.Condition == "" || r.response.status != http.StatusBadRequest {

@@ -119,8 +119,8 @@ func (l lookup) rereadReplica(ctx context.Context, id string) (readResult, error
 	return found, nil
 }
 
-// primaryError blames a failed primary read on the message if other primary reads work, and on the
-// store otherwise.
+// primaryError returns the error for a failed primary read. It concerns only this message if other
+// primary reads work, and the whole store otherwise.
 func (l lookup) primaryError(ctx context.Context, id string, primary readResult) error {
 	if primary.class == misconfigured || l.probePrimary(ctx).class != absent {
 		return l.store.failed(ctx, l.conn, primary.result)

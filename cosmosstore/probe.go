@@ -71,6 +71,22 @@ func (s *Store) probeWrite(ctx context.Context, conn *connection, op operation) 
 	return s.failed(ctx, conn, r)
 }
 
+// updateHealth records what the result of a write shows about the store, for [Store.Ready].
+func (s *Store) updateHealth(ctx context.Context, conn *connection, r result) {
+	if r.response.failure == notAtomic {
+		s.stop(r)
+		s.markDamaged(ctx, conn)
+	}
+
+	switch r.class {
+	case done, preconditionFailed, absent:
+		s.pendingProbe.Store(nil)
+	case exists: // proves nothing until the conflicting document is found
+	default:
+		s.requireProbe(r.op)
+	}
+}
+
 // requireProbe records that a write failed, so that the next Ready probes writes.
 func (s *Store) requireProbe(op operation) {
 	overall := op.request()

@@ -24,8 +24,8 @@ const (
 	maxQueryBytes     = 4 << 20
 )
 
-// excludeRecords spares a query the inbox records, which grow with every message. It uses only
-// tests that [recordIndexPaths] answer, so [document.isInternal] has to exclude the rest.
+// excludeRecords keeps a query from reading the inbox records, which grow with every message. It
+// uses only tests that [recordIndexPaths] answer, so [document.isInternal] has to exclude the rest.
 const excludeRecords = "NOT (IS_DEFINED(c.request.hash) AND IS_STRING(c.type) AND c.type = '" +
 	storable.TypeInboxRecord + "')"
 
@@ -34,8 +34,9 @@ const maxReplicaWait = 2 * time.Second
 
 var queryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: time.Second, Floor: 5 * time.Millisecond}
 
-// Query implements [worker.QueryStore]. It fails if the result exceeds 1,000 documents or 4 MiB.
-// Below Session consistency, it repeats the query until a current replica serves it.
+// Query implements [worker.QueryStore]. It fails if the result exceeds 1,000 documents or 4 MiB. It
+// sees every completed commit, at the cost of one extra request. Below Session consistency, it
+// repeats the query until a current replica serves it.
 func (s *Store) Query(ctx context.Context, partition, predicate string, args []any) (worker.QueryResult, error) {
 	return s.query(ctx, partition, lookup.partitionScope, predicate, args)
 }
@@ -53,6 +54,8 @@ type queryScope struct {
 	sessionToken *string
 }
 
+// partitionScope asks the partition's primary replica for its session token, which costs one
+// request for each query. consistency.go explains how that token excludes a lagging replica.
 func (l lookup) partitionScope(ctx context.Context) (queryScope, error) {
 	primary := l.readBatch(ctx, []string{probeID})[0]
 	if primary.class != absent {

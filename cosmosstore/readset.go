@@ -11,6 +11,24 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
+// A commit succeeds only if every document that the handler has read is still as it was. Suppose
+// that message A reads a credit limit and creates an order, and message B lowers the limit in
+// between. A's batch must fail, although it does not change the limit. Each kind of read has its
+// own check:
+//
+//   - A document that the commit changes: the write is conditional on the ETag that was read, or on
+//     absence. This costs nothing.
+//   - A document that it leaves alone: a conditional patch adds and removes [touchPath]. This costs
+//     one operation, changes _etag and _ts, and appears in the change feed.
+//   - A document that was absent: the batch creates and deletes that id. This costs two operations.
+//     In its all-versions-and-deletes mode, the change feed may show both, with [typePlaceholder].
+//   - A document that expires and is left alone: it is read again, and the batch checks its fence.
+//     This costs two reads and up to two operations; see fence.go.
+//
+// If the batch cannot hold checks, the documents are read again just before the write, which misses
+// a change that comes between the two. [commitCall.mayCheck] lists those cases, and the other is a
+// batch that would exceed its limits.
+
 const (
 	// typePlaceholder is the type of a document that a batch creates and deletes to prove absence.
 	typePlaceholder = "placeholder"
@@ -84,8 +102,8 @@ func (cc *commitCall) mayCheck() bool {
 	return cc.state == "" && len(cc.plan.operations) > 0 && !createOnly && !denied && !l.byID()
 }
 
-// conditionOn makes the plan's write of a document conditional on read. It returns false if there is no
-// write that can carry the condition.
+// conditionOn makes the plan's write of a document conditional on read. It returns false if there
+// is no write that can carry the condition.
 func (p *plan) conditionOn(read worker.Read) bool {
 	i := slices.IndexFunc(p.operations, func(o planned) bool { return o.ID == read.ID })
 	if i < 0 {
@@ -131,12 +149,14 @@ func (l layout) checksOf(partition string, read worker.Read) []planned {
 	return []planned{touch}
 }
 
-// checksForbidden reports whether the role may have rejected the last write for its checks alone.
+// checksForbidden reports whether the role may have denied the last write only because of its
+// checks.
 func (cc *commitCall) checksForbidden() bool {
 	return cc.plan.checked && cc.last.class == misconfigured && cc.last.response.status == http.StatusForbidden
 }
 
-// rememberChecksDenied spares later commits a rejected batch, once a batch without checks has succeeded.
+// rememberChecksDenied is called after a successful write. If the same commit was denied with
+// checks, later commits omit them for [checksDeniedFor], instead of each failing once.
 func (cc *commitCall) rememberChecksDenied(ctx context.Context) {
 	if !cc.checksDenied {
 		return

@@ -110,7 +110,7 @@ func outcomeIn(req document) json.RawMessage {
 }
 
 // fingerprintOf requires both an intact hash and its parameters. A hash from an unknown algorithm
-// cannot be validated; its parameters are rejected later.
+// cannot be validated; the judgement fails on its parameters.
 func fingerprintOf(hash, parameters json.RawMessage) *fingerprint.Fingerprint {
 	f := fingerprint.Fingerprint{Hash: stringOf(hash), Parameters: valueOf[fingerprint.Parameters](parameters)}
 	if f.Hash == "" || f.Parameters.Version == 0 ||

@@ -10,8 +10,17 @@ import (
 )
 
 // Without separate inbox records, a message's record is embedded in its first document. A change of
-// that document must not remove it, or a repeat of the message would be applied again. New content
-// takes the record over, and a delete moves it to a separate document in the same batch.
+// that document must not remove it, or a repeat of the message would be applied again. Only a
+// document whose id equals its partition key can have one, so other changes cost nothing extra.
+//
+//   - An upsert or replace copies the record into the new content. That costs one read, unless the
+//     handler has made it.
+//   - A delete moves the record to a separate document in the same batch, which costs another read
+//     and a write. The moved record expires when its document would have, or else after the
+//     [Options.InboxRecordTTL] of the deleting store.
+//
+// A create would not conflict with a moved record. So if another source may move records, the
+// worker looks up each message first, and [Store.Find] reads both places.
 
 // embeddedRecord returns the inbox record in a document's content, or nil.
 func embeddedRecord(content []byte) []byte {
@@ -48,7 +57,8 @@ func (l layout) overwritesUnread(c worker.Commit) bool {
 	return ok && !read && c.EmbeddedRecords
 }
 
-// readOverwrittenRecord reads what [commitCall.planOverwrittenRecord] needs, and makes the plan depend on it.
+// readOverwrittenRecord reads the documents that [commitCall.planOverwrittenRecord] needs, and
+// makes the plan depend on them.
 func (cc *commitCall) readOverwrittenRecord(ctx context.Context) error {
 	l, known := cc.conn.layout, len(cc.storeReads)
 	change, ok := l.overwriting(cc.commit)
@@ -56,7 +66,9 @@ func (cc *commitCall) readOverwrittenRecord(ctx context.Context) error {
 		return nil
 	}
 
-	// An existing document never gains a record. An ETag that differs must fail as the handler's.
+	// The commit depends on the document if it has a record, or if it is absent, because a create
+	// could then add one. An existing document never gains a record. If the change has an ETag that
+	// differs, it must fail on that ETag, so that the handler runs again.
 	if l.overwritesUnread(cc.commit) {
 		err := cc.dependOnIf(ctx, change.ID, func(s worker.State) bool {
 			return (change.ETag == "" || change.ETag == s.ETag) && (s.ETag == "" || embeddedRecord(s.Content) != nil)
@@ -66,7 +78,8 @@ func (cc *commitCall) readOverwrittenRecord(ctx context.Context) error {
 		}
 	}
 
-	// A separate record suffices, but a claim of a duplicate may have been left in its place.
+	// A deleted document's record moves only if its key has no committed separate record. A claim
+	// does not count as one: a duplicate may have left it there.
 	read, _ := findRead(slices.Concat(cc.commit.Reads, cc.storeReads), change.ID)
 	if change.Kind == worker.ChangeDelete && change.ID != cc.commit.DocumentID && embeddedRecord(read.Content) != nil {
 		err := cc.dependOnIf(ctx, inboxRecordID(change.ID), func(s worker.State) bool {
@@ -84,7 +97,8 @@ func (cc *commitCall) readOverwrittenRecord(ctx context.Context) error {
 	return cc.makePlan(ctx)
 }
 
-// dependOnIf is like [commitCall.dependOn], but the commit depends on the document only if it matters.
+// dependOnIf is like [commitCall.dependOn], but the commit depends on the document only if it
+// matters.
 func (cc *commitCall) dependOnIf(ctx context.Context, id string, matters func(worker.State) bool) error {
 	known := len(cc.storeReads)
 	read, err := cc.dependOn(ctx, id)

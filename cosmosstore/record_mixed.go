@@ -10,9 +10,15 @@ import (
 )
 
 // Without separate inbox records, a create embeds its record in the document with the key's id, but
-// a WithoutRecord change that needs a record gets a separate one. The two must collide. A create is
-// a single request that only its own id can fail, so the change looks for a record under that id,
-// and occupies it if it is free.
+// a WithoutRecord change that needs a record gets a separate one, its implied record. Suppose that
+// message A creates an order, and message B has the same key but patches another document. Their
+// records have different ids, so both would commit.
+//
+// A create is a single request that only its own id can fail, so the change has to make the two
+// collide. It reads the document with the key's id, and stops if that has a record. If the id is
+// free and [Options.Types] is set, it stores a copy of its record there. A later create whose
+// handler has read nothing looks only there. It therefore commits as well if that document has been
+// deleted, or if Types is empty.
 
 // impliesRecord reports whether the commit has a separate record for a key that a create may share.
 func (cc *commitCall) impliesRecord() bool {
@@ -25,7 +31,8 @@ func (cc *commitCall) embedsRecord() bool {
 	return !cc.conn.layout.inboxRecords && !cc.commit.ImpliedRecord && len(cc.commit.Documents) > 0
 }
 
-// findOtherRecord returns the key's record of the other kind, or nil if the commit can go on.
+// findOtherRecord returns the key's embedded record for a change, or its implied record for a
+// create whose handler has read documents. It returns nil if the commit can go on.
 func (cc *commitCall) findOtherRecord(ctx context.Context) (*worker.Record, error) {
 	switch {
 	case cc.impliesRecord():
@@ -36,8 +43,8 @@ func (cc *commitCall) findOtherRecord(ctx context.Context) (*worker.Record, erro
 	return nil, nil
 }
 
-// findEmbeddedRecord returns the record under the key's id. If the id is free, the plan depends
-// on that. An existing document never gains a record.
+// findEmbeddedRecord returns the record under the key's id. If the id is free, the plan depends on
+// that. An existing document never gains a record.
 func (cc *commitCall) findEmbeddedRecord(ctx context.Context) (*worker.Record, error) {
 	id, known := cc.commit.DocumentID, len(cc.storeReads)
 	read, err := cc.dependOn(ctx, id)

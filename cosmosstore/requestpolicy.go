@@ -139,6 +139,14 @@ type requestStats struct {
 	last              response
 }
 
+// noteRollback corrects unconfirmedWrites after a failed write. [requestPolicy] counts a batch
+// because its HTTP status is 207, but the failure of one of its operations confirms a rollback.
+func (s *requestStats) noteRollback(w writeResult) {
+	if w.op.inBatch() {
+		s.unconfirmedWrites--
+	}
+}
+
 type statsKey struct{}
 
 func withRequestStats(ctx context.Context) (context.Context, *requestStats) {

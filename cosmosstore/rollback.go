@@ -11,7 +11,7 @@ import (
 
 // An inbox record proves a commit only if a failed batch is rolled back. Azure guarantees that, but
 // some emulators do not. Suppose that a batch creates the record of a payment, and its patch of the
-// order is refused. Trusting the record would complete the message and leave the order unpaid.
+// order fails. Trusting the record would complete the message and leave the order unpaid.
 
 const fixNotAtomic = "Use an account that rolls back a failed batch, as Azure Cosmos DB and devenv do. Start " +
 	"an emulator afresh, because its container may hold part of a commit."
@@ -43,7 +43,7 @@ func (p plan) checkRollback(results []batchResult) (r result, broken bool) {
 	}
 
 	// If the response to a partial batch is lost, the repeat conflicts with its own record and its
-	// change is refused again, so nothing succeeds. An atomic batch would not have reached the change.
+	// change fails again, so nothing succeeds. An atomic batch would not have reached the change.
 	if failed < p.records && results[failed].Status == http.StatusConflict {
 		for i, later := range results {
 			isChange := i >= p.records && p.operations[i].Kind != changeCreate

@@ -109,7 +109,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 }
 
 // Ready checks that the store is usable by reading a nonexistent document. Before the first write
-// and after a failed one, it also sends a write that is always rejected. It periodically rechecks
+// and after a failed one, it also sends a write that always fails. It periodically rechecks
 // that the account and container are compatible. With [Options.InboxRecords], it checks once that
 // an emulator, at a loopback or unencrypted endpoint, rolls back a failed batch.
 func (s *Store) Ready(ctx context.Context) error {

@@ -11,8 +11,17 @@ import (
 	"github.com/orderworker/orderworker/internal/pace"
 )
 
-// throttlePolicy reports throttled requests to their tracker, and repeats them at its pace. azcore
-// would send each three more times regardless of the others, and then fail.
+// throttlePolicy is the innermost retry loop. It repeats one HTTP request that has failed with 429
+// (Too Many Requests), or a batch in which an operation has. Such a request has had no effect.
+//
+// It reports each 429 to the [pace.Tracker] of the request, which lets it wait for the pacer that
+// all messages share. [pace.Repeats] bounds the loop by time: a few seconds, and at most half of
+// the time that the request has left. Then the 429 is returned in a form that azcore does not
+// retry.
+//
+// The SDK's loop around it cannot do this. It would resend every throttled request on a schedule of
+// its own, however many others are waiting, and then fail. It also does not see a 429 inside a
+// batch, whose HTTP status is 207. Requests without a tracker and metadata reads are left to it.
 type throttlePolicy struct{}
 
 // Do implements policy.Policy.

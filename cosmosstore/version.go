@@ -29,8 +29,11 @@ func (cc *commitCall) versionedChange() worker.Change {
 	return worker.Change{}
 }
 
-// resolveVersion reads the stored version for an upsert or delete, which cannot have a predicate.
-// The commit becomes stale, or conditional on what was read.
+// resolveVersion reads the stored version for an upsert or delete, which unlike a patch cannot have
+// a predicate. The commit becomes stale, or conditional on the document that was read.
+//
+// That costs one read, unless the handler has made it. If the document is absent, its tombstone
+// adds a read and up to two operations.
 func (cc *commitCall) resolveVersion(ctx context.Context) error {
 	change := cc.versionedChange()
 	if change.Kind != worker.ChangeUpsert && change.Kind != worker.ChangeDelete {
@@ -59,7 +62,8 @@ func (cc *commitCall) resolveVersion(ctx context.Context) error {
 func (cc *commitCall) resolveSkippedVersion(ctx context.Context) error {
 	w, change := cc.last, cc.versionedChange()
 	failed := w.op.inBatch() && slices.Contains([]class{exists, absent, preconditionFailed, clientError}, w.class)
-	if !failed || change.Kind != worker.ChangePatch || w.index < cc.plan.records || cc.failedOperation().version != nil {
+	failedOnOther := failed && w.index >= cc.plan.records && cc.failedOperation().version == nil
+	if change.Kind != worker.ChangePatch || !failedOnOther {
 		return nil
 	}
 
@@ -92,7 +96,8 @@ func (cc *commitCall) reached(ctx context.Context, content []byte) (bool, error)
 	return storable.Reached(tombstone.Content, v)
 }
 
-// dependOn returns a document that the commit depends on, reading it if necessary.
+// dependOn returns a document and makes the commit depend on it, by adding it to storeReads. A
+// document that the handler or the store has already read is not read again.
 func (cc *commitCall) dependOn(ctx context.Context, id string) (worker.Read, error) {
 	if read, ok := findRead(slices.Concat(cc.commit.Reads, cc.storeReads), id); ok {
 		return read, nil
@@ -131,7 +136,8 @@ func (cc *commitCall) planTombstone() error {
 			Content: fmt.Appendf(nil, `{"version":%d}`, cc.commit.Version.Value),
 			TTL:     change.TTL,
 		})
-		cc.plan.operations = append(cc.plan.operations, planned{Change: worker.Upsert(id, nil), body: tombstone.encode()})
+		upsert := planned{Change: worker.Upsert(id, nil), body: tombstone.encode()}
+		cc.plan.operations = append(cc.plan.operations, upsert)
 	case change.Kind == worker.ChangeUpsert && stored.ETag != "":
 		cc.plan.operations = append(cc.plan.operations, planned{Change: worker.Delete(id, stored.ETag)})
 	}

@@ -27,7 +27,9 @@ const (
 	raiseEvery = time.Second
 )
 
-// A budget divides the pool's connections, so that no purpose can take those of an earlier one.
+// A budget divides the pool's connections, so that no purpose can take those of an earlier one. The
+// store therefore always gets a connection, even while handlers hold all that they may. A separate
+// pool for each purpose would keep idle connections that the others need when the server is full.
 type budget struct {
 	size int // of the pool
 
@@ -77,7 +79,7 @@ func (b *budget) take(ctx context.Context, p purpose) (done func(), err error) {
 	}
 }
 
-// lower records that the server has refused one more connection while this many were open.
+// lower records that the server had no room for one more connection while this many were open.
 func (b *budget) lower(open int) {
 	b.update(func() {
 		// The other waiters that are still connecting may yet succeed.

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// idlePatience is how long the spare is kept while no transaction is open. neededPatience
-	// applies instead if steps need it, and transactions are waiting to open. The spare may be what
-	// they wait for, or what keeps PgBouncer from pausing.
+	// idlePatience is how long the connection stays pinned while no transaction is open.
+	// neededPatience applies instead if steps need it, and transactions are waiting to open. They
+	// may be waiting for this very server connection, and so may PgBouncer's PAUSE.
 	idlePatience   = 3 * time.Second
 	neededPatience = 30 * time.Second
 
@@ -26,17 +26,24 @@ const (
 	fixPgBouncer = "Raise PgBouncer's default_pool_size above the number of replicas, or call Once before pgstore.Tx."
 )
 
-// A spare keeps one of PgBouncer's server connections for claims. A [budget] cannot do that: open
-// transactions may hold every server connection, while each needs another to record a step.
+// A claimConn keeps one of PgBouncer's server connections for the writes of claims. It is not used
+// on a direct connection to the server.
 //
-// The spare is pinned before a claimed transaction opens, by staying in a transaction of its own.
-// It is not used on a direct connection to the server.
+// Suppose that PgBouncer has two server connections, and handlers A and B each open a transaction
+// and then call Once. Each needs another connection to record its step, so both would wait until
+// they time out. A [budget] cannot prevent that, because it knows only this process's pool.
+// Forbidding steps inside a transaction would break the programs whose PgBouncer has enough
+// connections.
+//
+// So before a claimed transaction opens, the claimConn is pinned: it begins an empty transaction,
+// which makes PgBouncer leave it its server connection. If that is the only one, no other
+// transaction can open, and [claimConn.unpinIfIdle] gives it up with a warning.
 type claimConn struct {
 	store *Store
 	// pool has room for one connection, which it opens on first use.
 	pool *pgxpool.Pool
 
-	// turn admits one user of pinned at a time.
+	// inUse is a lock that a waiter can abandon. It admits one user of pinned at a time.
 	inUse  chan struct{}
 	pinned *pgxpool.Conn // nil unless it holds a server connection
 
@@ -46,10 +53,11 @@ type claimConn struct {
 	// waiting counts the transactions that are about to open. open counts the others, by key.
 	waiting int
 	open    map[string]int
-	// active is when the spare was pinned, or a transaction was last open.
+	// active is when the connection was pinned, or a transaction was last open.
 	active time.Time
-	// needed is true once a step has run inside a transaction. Until then the spare gives way for
-	// good if no transaction can open beside it, as with a single server connection.
+	// needed is true once a step has run inside a transaction. gaveWay is true once the connection
+	// was unpinned because no transaction could open beside it, as with a single server connection.
+	// After that it is pinned again only if it is needed.
 	needed, gaveWay bool
 }
 
@@ -62,8 +70,8 @@ func newClaimConn(ctx context.Context, s *Store, config *pgxpool.Config) (*claim
 	return &claimConn{store: s, pool: pool, inUse: make(chan struct{}, 1), open: map[string]int{}}, err
 }
 
-// protect calls open, which begins the claimed transaction of a key, once the spare is pinned. The
-// caller must call closed when the transaction has ended.
+// protect calls open, which begins the claimed transaction of a key, once the connection is pinned.
+// The caller must call closed when the transaction has ended.
 func (p *claimConn) protect(ctx context.Context, id string, open func() error) (closed func(), err error) {
 	if err := p.detect(ctx); err != nil {
 		return nil, err
@@ -123,8 +131,8 @@ func (p *claimConn) detect(ctx context.Context) error {
 // acquire returns a connection for a call about a key's claim. step is true if the call records
 // that a step begins.
 //
-// The call waits for the spare if the key's transaction is open. Others take the spare only if it
-// is free, so that it does not limit their throughput.
+// The call waits for the pinned connection if the key's transaction is open. Others take it only if
+// it is free, so that it does not limit their throughput.
 func (p *claimConn) acquire(ctx context.Context, id string, step bool) (conn, error) {
 	var inside, wanted bool
 	p.locked(func() {
@@ -149,7 +157,7 @@ func (p *claimConn) acquire(ctx context.Context, id string, step bool) (conn, er
 
 func (p *claimConn) wantedLocked() bool { return p.pooled && (p.needed || !p.gaveWay) }
 
-// takePinned takes the turn, and pins the spare if necessary.
+// takePinned locks inUse, and pins the connection if necessary.
 func (p *claimConn) takePinned(ctx context.Context) error {
 	select {
 	case p.inUse <- struct{}{}:
@@ -186,7 +194,7 @@ func (p *claimConn) failed(ctx context.Context, err error) error {
 	return p.store.failed(err)
 }
 
-// takeIfFree takes the turn if the spare is pinned and not in use.
+// takeIfFree locks inUse if the connection is pinned and nobody is using it.
 func (p *claimConn) takeIfFree() bool {
 	select {
 	case p.inUse <- struct{}{}:
@@ -201,7 +209,8 @@ func (p *claimConn) takeIfFree() bool {
 	return true
 }
 
-// giveBack ends a turn. After a failed call it pins the spare again, without letting go in between.
+// giveBack unlocks inUse. After a failed call it pins the connection again, in the same round trip
+// as the rollback, so that PgBouncer cannot give the server connection to another client.
 func (p *claimConn) giveBack() {
 	defer func() { <-p.inUse }()
 
@@ -258,7 +267,7 @@ func (p *claimConn) unpinIfIdle(c *pgxpool.Conn) {
 	}
 }
 
-// unpin needs the turn.
+// unpin gives up the server connection. The caller has locked inUse.
 func (p *claimConn) unpin() {
 	rollBack(p.pinned.Conn().PgConn(), "ROLLBACK")
 	p.pinned.Release()

@@ -9,6 +9,19 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
+// A commit is one insert, and a read if that insert conflicts:
+//
+//  1. The insert. [Store.insert] sends [writeRecord], any outbox, the handler's queued statements
+//     and COMMIT in one round trip. The inbox row's primary key is derived from the message's key.
+//  2. The conflict. If that row exists, the insert is a unique violation, so PostgreSQL runs
+//     nothing after it. [Store.sendFailed] returns [inboxwrite.ErrKeyTaken].
+//  3. The read. [inboxwrite.Replace] reads the existing record with [Store.find]. The store does
+//     not compare it with the message: [worker.Judge] does.
+//
+// The record and the handler's rows are in one transaction, so after a crash a redelivery finds
+// both or neither. A handler that calls [Tx] takes the same steps before its first statement
+// instead: see [transaction].
+
 // writeRecord replaces the claim with the version $10, or else inserts the row. Any other record
 // violates the primary key, which stops the rest of the batch and its COMMIT.
 //
@@ -25,7 +38,8 @@ func (s *Store) Commit(ctx context.Context, c worker.Commit) (worker.Outcome, er
 	return s.commit(ctx, c, nil)
 }
 
-// commit commits c and the statements of t, which may be nil, in a transaction of one round trip.
+// commit commits c and the queued statements of t, which may be nil. [inboxwrite.Replace] repeats
+// the insert if its response is lost, or if the existing record is a claim that c may replace.
 func (s *Store) commit(ctx context.Context, c worker.Commit, t *transaction) (worker.Outcome, error) {
 	if err := checkCommit(c); err != nil {
 		return worker.Outcome{}, err
@@ -33,29 +47,34 @@ func (s *Store) commit(ctx context.Context, c worker.Commit, t *transaction) (wo
 
 	row := s.committedRow(c)
 	return inboxwrite.Replace(ctx, inboxwrite.Commit, c, s.find, func(replaced worker.ClaimRecord) error {
-		var b commitBatch
-		why := storeCall
-		if t == nil {
-			b.begin(ctx)
-		} else {
-			why = programQuery
-			b.Queue("BEGIN ISOLATION LEVEL " + string(s.opts.Isolation))
-			t.lockPartition(&b.Batch, func() { b.limit(ctx, selectShared) })
-		}
-
-		b.Queue(s.qualify(writeRecord), row.args(replaced.ETag)...)
-		s.queueOutbox(&b.Batch, c)
-		if t != nil {
-			t.addQueued(&b)
-		}
-
-		conn, err := s.acquire(ctx, why)
-		if err != nil {
-			return err
-		}
-		defer conn.release()
-		return s.send(ctx, conn, &b)
+		return s.insert(ctx, c, t, row.args(replaced.ETag))
 	})
+}
+
+// insert sends one whole transaction. record holds the arguments of [writeRecord].
+func (s *Store) insert(ctx context.Context, c worker.Commit, t *transaction, record []any) error {
+	var b commitBatch
+	why := storeCall
+	if t == nil {
+		b.begin(ctx)
+	} else { // the handler's statements need the configured isolation level, and any partition lock
+		why = programQuery
+		b.Queue("BEGIN ISOLATION LEVEL " + string(s.opts.Isolation))
+		t.lockPartition(&b.Batch, func() { b.limit(ctx, selectShared) })
+	}
+
+	b.Queue(s.qualify(writeRecord), record...)
+	s.queueOutbox(&b.Batch, c) // only if the handler sends messages
+	if t != nil {
+		t.addQueued(&b)
+	}
+
+	conn, err := s.acquire(ctx, why)
+	if err != nil {
+		return err
+	}
+	defer conn.release()
+	return s.send(ctx, conn, &b)
 }
 
 // Claim implements [worker.Store].
@@ -83,9 +102,10 @@ func (s *Store) Claim(ctx context.Context, c worker.Commit) (worker.Outcome, err
 	return o, err
 }
 
+// isPending reports whether a step has begun and has no result yet.
 func isPending(s worker.Step) bool { return s.Name != "" && s.Result == nil }
 
-// checkCommit rejects the effects that only a document store can commit.
+// checkCommit fails for the effects that only a document store can commit.
 func checkCommit(c worker.Commit) error {
 	switch {
 	case len(c.Documents) > 0, len(c.Changes) > 0:

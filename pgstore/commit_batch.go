@@ -17,11 +17,13 @@ import (
 type commitBatch struct {
 	pgx.Batch
 
-	// firstQueued is the index of the first statement that is the handler's, or zero if it has none.
+	// firstQueued is the index at which the handler's queued statements begin, or zero if the
+	// transaction is the store's own.
 	firstQueued int
 	// open is the handler's transaction, if the batch ends that.
 	open *session
-	// asStore is true if the store's statements follow a switch from the handler's role.
+	// asStore is true if the batch switches from the handler's role, which SET LOCAL ROLE may have
+	// changed, to the connection's role for the store's statements, and then back.
 	asStore bool
 }
 
@@ -48,8 +50,10 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 	}
 	b.Queue("COMMIT")
 
-	// pgx describes a batch before it runs any of it, which the handler's role may not be allowed
-	// to do for the store's statements. Only queued statements need a description.
+	// pgx asks the server to describe every statement of a batch before it runs any. That would
+	// come before the switch of roles, and the handler's role may have no access to the store's
+	// tables. So the store's statements are sent without a description, which only the queued ones
+	// need.
 	undescribed := 0
 	switch {
 	case b.asStore && queued:
@@ -141,6 +145,7 @@ func (s *Store) sendFailed(ctx context.Context, c conn, b *commitBatch, done int
 	case pg.Code == codeReadOnly && (b.open == nil && inHandlerSQL || b.open != nil && b.open.writable):
 		return errMadeReadOnly
 	case !inHandlerSQL && pg.Code == codeUniqueViolation && pg.TableName == "inbox":
+		// The conflict: the key has an inbox record.
 		return inboxwrite.ErrKeyTaken
 	case !inHandlerSQL:
 		return s.failed(err)

@@ -28,7 +28,7 @@ type conn struct {
 	events *serverEvents
 	// rollback is the statement that ends a failed transaction.
 	rollback string
-	// pinned is true for the [spare], which is always in a transaction.
+	// pinned is true for the [claimConn], which is always in a transaction.
 	pinned bool
 	// done is called once the connection is given up.
 	done func()

@@ -20,7 +20,7 @@ func (s *Store) Erasable() erasable.Store { return eraser{s} }
 // eraser implements [erasable.Store]. It reads from the primary, like the rest of the store.
 type eraser struct{ store *Store }
 
-// selectHoldings lacks its condition. An outbox always has an inbox row, because pruning spares
+// selectHoldings lacks its condition. An outbox always has an inbox row, because pruning keeps
 // that. One whose messages are erased has an empty list.
 const selectHoldings = `SELECT i.id, i.record, i.version IS NOT NULL, i.released, i.outcome IS NOT NULL,
 		substring(i.outcome FOR 64), i.body IS NOT NULL, coalesce(o.messages::text <> '[]', false),

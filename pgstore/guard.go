@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// A guard is the socket of a connection. While a handler has the connection, it refuses to send a
+// A guard is the socket of a connection. While a handler has the connection, it blocks any
 // statement that would end the transaction. A COMMIT would store the inbox record without the rest
 // of the work, and after a ROLLBACK the next statements would commit without a record.
 //
@@ -27,10 +27,10 @@ type guard struct {
 
 	// armed is true while a handler has the connection.
 	armed atomic.Bool
-	// refused is true once a write has been refused. pgx then closes the connection.
+	// triedToEnd is true once such a statement has been blocked. pgx then closes the connection.
 	triedToEnd atomic.Bool
-	// exposed is true once a handler has had the [pgx.Conn]. From then on the connection is parked,
-	// and refuses writes, whenever it is in the pool.
+	// exposed is true once a handler has had the [pgx.Conn], which it may have kept. From then on,
+	// blocksWrites is true whenever the connection is in the pool.
 	exposed, blocksWrites atomic.Bool
 	// share returns the connection's share of the [budget], while the program has it from the pool.
 	share atomic.Pointer[func()]

@@ -19,7 +19,7 @@ const (
 	// maxUnindexedRows is the size up to which an inbox is searched without it.
 	maxUnindexedRows = 10_000
 
-	// rowInDoubt is the condition of that index. LIKE spares most rows the parsing.
+	// rowInDoubt is the condition of that index. With LIKE, most rows need no parsing.
 	rowInDoubt = `(version IS NULL AND record::text LIKE '%"steps"%'
 		AND jsonb_path_exists(replace(record::text, E'\\u0000', E'\\u0001')::jsonb,
 			'$.steps[*] ? (@.name != "" && !exists(@.result))'))`

@@ -50,7 +50,7 @@ func newPool(ctx context.Context, config *pgxpool.Config) (*pool, error) {
 		}
 
 		switch {
-		case params.Conn.IsClosed(): // by a use while it was parked; the failed ping replaces it
+		case params.Conn.IsClosed(): // by a write while it was in the pool; the failed ping replaces it
 			return true
 		case shouldPing != nil:
 			return shouldPing(ctx, params)

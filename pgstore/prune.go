@@ -33,7 +33,8 @@ var pruneStatements = []string{
 }
 
 // Prune deletes the expired inbox records, replies and archived dead letters, in small batches, and
-// returns their number. An open store calls it about once a minute.
+// returns their number. It keeps claims, and records with unsent messages or a step in doubt. An
+// open store calls it about once a minute.
 func (s *Store) Prune(ctx context.Context) (deleted int64, err error) {
 	batch := func(statement string) (int64, error) {
 		ctx, cancel := context.WithTimeout(ctx, pruneTimeout)

@@ -168,7 +168,7 @@ func encode(v any) string {
 	return string(text)
 }
 
-// asText replaces what a text column rejects. Use it only for values that nothing is decided by.
+// asText replaces the bytes that a text column cannot hold. No decision may depend on the result.
 func asText(s string) string {
 	const replacement = "\uFFFD"
 	return strings.ReplaceAll(strings.ToValidUTF8(s, replacement), "\x00", replacement)

@@ -3,7 +3,7 @@ package pgstore
 import "strings"
 
 // endsTransaction reports whether sql has a statement that ends the transaction in which it runs.
-// Only a top-level statement can: inside a transaction block, the server refuses a COMMIT or
+// Only a top-level statement can: inside a transaction block, the server fails a COMMIT or
 // ROLLBACK in a procedure or DO block. escapes is true if standard_conforming_strings is off.
 //
 // The END of a BEGIN ATOMIC function body counts too, because only a parser could tell it apart.

@@ -88,6 +88,7 @@ func (s *session) expose(largeObjects bool) bool {
 	return true
 }
 
+// noteMisuse records that the handler's own call has closed the connection, which is no outage.
 func (s *session) noteMisuse(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +99,7 @@ func (s *session) noteMisuse(cause error) {
 type connState struct {
 	busy, closed bool
 	writable     bool // when the transaction began
-	triedToEnd   bool // by the guard
+	triedToEnd   bool // the guard has blocked a statement that ends the transaction
 	status       byte
 	failure      *pgconn.PgError
 	misuse       error

@@ -51,8 +51,8 @@ func (s *Store) Begin(ctx context.Context, c worker.Commit) worker.Tx {
 const (
 	// keyTimeout is how long a message waits for the transaction of a copy.
 	keyTimeout = 2 * time.Second
-	// idleMargin is how long after its deadline the server ends the transaction of a frozen worker.
-	// It leaves time for the commit.
+	// idleMargin is how long after the handler's deadline the server ends the transaction of a
+	// frozen worker, and so frees its locks. It leaves time for the commit.
 	idleMargin = 15 * time.Second
 )
 
@@ -173,8 +173,9 @@ func (t *transaction) begin(ctx context.Context) (*session, *worker.Record, erro
 	return nil, existing, nil
 }
 
-// sendOpening sends the opening batch, and reports whether the message has its key. Only the
-// store's own timeout ends the wait for a lock, whatever limits the role has.
+// sendOpening sends the opening batch, and reports whether the message has its key: it holds a
+// claim, or has inserted the inbox record. Only the store's own timeout ends the wait for a lock,
+// whatever limits the role has.
 func (t *transaction) sendOpening(ctx context.Context, session *session) (hasKey bool, err error) {
 	s := t.store
 

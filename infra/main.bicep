@@ -1,3 +1,5 @@
+// The templates use plain resources instead of Azure Verified Modules, so that they compile offline.
+
 metadata description = 'Resource group and everything in it. The container app follows with worker.bicep, once there is an image.'
 
 targetScope = 'subscription'

@@ -178,7 +178,7 @@ var queueRules metricRule[] = [
       }
       {
         namespace: 'Microsoft.ServiceBus/namespaces'
-        // A message waiting for its retry counts as active. Requiring new arrivals excludes it.
+        // A message waiting for its retry counts as active. Requiring incoming messages excludes it.
         metric: 'IncomingMessages'
         aggregation: 'Total'
         operator: 'GreaterThan'

@@ -12,9 +12,10 @@ var indexedPaths = [
   '/request/*'
 ]
 
-// This leaves hash, by which queries skip records, state and claim/released, which only claims
-// and stale records have, and the steps of a commit, by which claims list finds a call in doubt.
-// Excluding a path costs nothing.
+// /request/* serves handlers' queries and the lists of claims and of commits in doubt. They test
+// hash, by which queries skip records, state and claim/released, which only claims and stale
+// records have, and the steps of a commit. Every other member is excluded by name, which costs
+// nothing. A test in cosmosstore fails if a new member of the record is missing here.
 var unindexedRecordMembers = [
   'attempt'
   'body'

@@ -1,7 +1,3 @@
-// Package capacity estimates resources, bottleneck and cost for a message rate.
-//
-// All functions are pure. docs/operations/capacity.md gives the formulas and their sources. They are tested
-// against a fleet simulation in worker/internal/breaker and against measurements in testenv/bench.
 package capacity
 
 import (
@@ -84,9 +80,9 @@ func (l Load) settleTime() time.Duration {
 	return l.Broker
 }
 
-// creditTime returns how long a receive credit takes per message: on average half of the receive
-// call in flight, then delivery and the run, and at least two receive calls. Outgoing messages add
-// a broker round trip.
+// creditTime returns how long a link credit takes per message: on average half of the receive call
+// in flight, then delivery and the run, and at least two receive calls. Outgoing messages add a
+// broker round trip.
 func (l Load) creditTime() time.Duration {
 	return max(l.Broker/2+l.settleTime()+l.runTime(), 2*l.Broker)
 }

@@ -139,7 +139,7 @@ func TestErase_AbandonsAnUnchangedClaim(t *testing.T) {
 	require.Len(t, d.store.erased, 1)
 }
 
-func TestErase_SparesAClaimThatHasBegunToNeedAnOperator(t *testing.T) {
+func TestErase_KeepsAClaimThatHasBegunToNeedAnOperator(t *testing.T) {
 	for name, tt := range map[string]struct {
 		then  worker.HandlerFunc
 		needs func(pending.Claim) bool

@@ -3,6 +3,17 @@
 //
 // The journal is left as it is: it is the audit log of the operators who run erasures, and in
 // PostgreSQL their role cannot change it.
+//
+// # Cost and consistency
+//
+// Every [Eraser.Plan] and [Eraser.Recheck] reads the whole journal and archive, because neither is
+// indexed by key. In a Cosmos DB container that is partitioned on /id, the plan for a partition
+// also reads all saved receipts.
+//
+// A lagging replica must not hide a record. On Cosmos DB, the store therefore reads from the
+// primary replicas, and queries with their session tokens. It patches a record inside a handler's
+// document only if that has something to erase, because the write is visible to the document's
+// other users.
 package erasure
 
 import (
@@ -244,7 +255,7 @@ func (e *Eraser) apply(ctx context.Context, p Plan, progress func(done int)) err
 	}
 
 	done := 0
-	steps := pacer{rate: firstRate, stepDone: func() {
+	runner := pacer{rate: firstRate, stepDone: func() {
 		done++
 		if progress != nil {
 			progress(done)
@@ -252,7 +263,7 @@ func (e *Eraser) apply(ctx context.Context, p Plan, progress func(done int)) err
 	}}
 
 	for _, phase := range [][]step{claims, records, archive} {
-		if err := steps.run(ctx, phase); err != nil {
+		if err := runner.run(ctx, phase); err != nil {
 			return err
 		}
 	}

@@ -40,8 +40,9 @@ type step struct {
 	do   func(context.Context) error
 }
 
-// A pacer runs steps concurrently, at a rate that leaves the worker its share of the store. The
-// rate grows quickly until the store first pushes back, is halved whenever it does, and recovers
+// A pacer runs steps concurrently, at a rate that leaves the worker its share of the store. Each
+// attempt takes a token, as from a token bucket of size one. The rate grows quickly until the store
+// first throttles a request or is unavailable, is halved whenever that happens, and recovers
 // slowly.
 type pacer struct {
 	// stepDone is called after each step, by one goroutine at a time.
@@ -50,7 +51,7 @@ type pacer struct {
 	mu       sync.Mutex
 	rate     float64
 	next     time.Time // when the next attempt may start
-	slowedAt time.Time // zero until the store has pushed back
+	slowedAt time.Time // zero until the rate is first halved
 }
 
 // run starts no further step after one has failed, and returns the first error once all have ended.
@@ -116,7 +117,8 @@ func (p *pacer) attempt(ctx context.Context, s step, began time.Time) (throttled
 	defer cancel()
 
 	// The store repeats a throttled request, so the step's error would come too late, or never. The
-	// step takes no ticks from this pacer, which would use up the throughput.
+	// listener only reports each 429. The context is urgent, so the store's repeats take no tokens
+	// from it: the rate is set here.
 	var notified atomic.Bool
 	listener := &pace.Pacer{OnThrottle: func() {
 		notified.Store(true)
@@ -127,7 +129,8 @@ func (p *pacer) attempt(ctx context.Context, s step, began time.Time) (throttled
 	return notified.Load(), err
 }
 
-// awaitToken returns false if ctx ends first. It reserves no turn, because the rate may fall meanwhile.
+// awaitToken returns false if ctx ends first. It reserves no token, because the rate may fall while
+// it waits.
 func (p *pacer) awaitToken(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		wait := p.takeToken()
@@ -139,7 +142,7 @@ func (p *pacer) awaitToken(ctx context.Context) bool {
 	return false
 }
 
-// takeToken takes the turn if it is due, and otherwise returns the time until it is.
+// takeToken takes the token if it is due, and otherwise returns the time until it is.
 func (p *pacer) takeToken() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -52,7 +52,7 @@ const (
 	Skipped Result = "skipped"
 	// Refused: the action would be useless or harmful, so nothing was done.
 	Refused Result = "refused"
-	// Rejected: the pipeline ran and did not commit.
+	// Rejected: the pipeline ran and did not commit, whether or not the handler called Reject.
 	Rejected Result = "rejected"
 	// NotSeen: a copy was sent but not found afterwards, so the dead letter is kept.
 	NotSeen Result = "not-seen"

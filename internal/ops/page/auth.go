@@ -53,8 +53,9 @@ func TrustedProxy(r *http.Request) (User, error) {
 // and requires [ReaderRole] or [OperatorRole].
 //
 // That authentication is a separate resource, which can be missing or disabled without the
-// container being told. Clients could then set the identity headers themselves. The headers are
-// therefore trusted only while an anonymous request to publicURL is challenged.
+// container being told. Clients could then set the identity headers themselves. The UI therefore
+// requests its own health path at publicURL without credentials, and trusts the headers only while
+// the platform responds with 401 or 302. It reuses each result for [probeInterval].
 func ContainerApps(publicURL *url.URL) Authenticator {
 	probe := &signInProbe{url: publicURL.JoinPath(healthPath).String()}
 

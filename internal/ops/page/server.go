@@ -1,5 +1,10 @@
 // Package page is the server-rendered web UI for looking up messages and resolving dead letters.
 //
+// The pages load nothing from other hosts, and work on a phone and with a keyboard. Counts and the
+// verdict filter use the cached verdicts of an index, whose oldest entries each scan refreshes. The
+// overview finds stopped sessions among the dead letters, and claims in doubt both there and in the
+// store.
+//
 // Message content is only ever rendered as text. Every value is escaped, invisible characters are
 // spelled out, and the content security policy allows only the UI's own script, which refreshes
 // counts and progress. Everything else works without JavaScript.

@@ -80,8 +80,8 @@ func (c Claim) containsSteps(name string) bool {
 	return slices.ContainsFunc(c.Steps, func(s worker.Step) bool { return s.Within == name })
 }
 
-// RetryWindow is how long a claim is left to a client that was told to retry. It dwarfs any usual
-// difference between the store's clock and ours.
+// RetryWindow is how long a claim is left to a client that was told to retry. It is far longer than
+// any usual difference between the store's clock and ours.
 const RetryWindow = 5 * time.Minute
 
 // Closable reports whether the claim has ended with no call in doubt.

@@ -71,15 +71,16 @@ func (d Doubt) earlierFindings(ctx context.Context, log journal.Log) ([]journal.
 		AnyOf: map[string][]string{"documentId": {d.At.DocumentID}},
 	})
 	return slices.DeleteFunc(actions, func(e journal.Entry) bool {
-		return e.Action != journal.Resolve || changedNothing(e) || !source.MayBeSamePartition(e.Partition, d.At.Partition)
+		elsewhere := !source.MayBeSamePartition(e.Partition, d.At.Partition)
+		return e.Action != journal.Resolve || changedNothing(e) || elsewhere
 	}), err
 }
 
 // mayBeStored begins the error for a finding whose write has failed.
 const mayBeStored = "the finding may or may not be stored"
 
-// changedNothing reports whether a journalled finding is known to have changed nothing. Released entries
-// of [Claims] say so only in their detail.
+// changedNothing reports whether a journalled finding is known to have changed nothing. The entries
+// that [Claims] wrote in earlier releases say so only in their detail.
 func changedNothing(e journal.Entry) bool {
 	unexplained := e.Result == "" && !strings.HasPrefix(e.Detail, mayBeStored)
 	return e.State == journal.Failed && (unexplained || e.Result == string(journal.Refused))

@@ -15,6 +15,27 @@
 // message lock admits one, and the store applies a key once. A Reviewer is safe for concurrent use,
 // but concurrent actions compete for the locks that reach a message.
 //
+// Service Bus cannot lock a dead letter by its sequence number, so an action locks all earlier ones
+// too: see [queue.Locks]. Concurrent operators wait for each other's locks. An import or a restore
+// has no dead letter to lock. Package placement keeps two corrections from applying one message
+// under different keys, with or without a lock.
+//
+// # Plans
+//
+// A plan applies actions to many dead letters: see [Reviewer.Apply]. It runs the messages of one
+// key in order, and counts a resubmitted copy that is dead-lettered again as a failure. A resumed
+// plan does not run a message again that the handler has rejected. Reprocessing a message costs its
+// lookups, its commit, an archive write, two journal entries and a placement.
+//
+// Package amqpbroker retries throttled Service Bus requests, and then slows its peeks and locks.
+// The review decodes messages itself, so those that the SDK cannot decode, such as messages with
+// decimal properties, work like any other.
+//
+// # Output
+//
+// Any sender can choose a message's content. Output therefore escapes control characters and
+// spreadsheet formulas, and a diff also escapes look-alike characters.
+//
 // # Ownership
 //
 // A message is not processed if another program dead-lettered it, or if the worker computed a

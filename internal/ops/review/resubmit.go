@@ -18,6 +18,9 @@ import (
 
 // A send that duplicate detection drops still succeeds. A resubmit therefore removes the dead
 // letter only after finding the copy in the queue, in the dead-letter queue or in the store.
+//
+// The send is journalled, so a second run does not repeat it. If the process is killed between the
+// send and that entry, the second run sends another copy, which the worker treats as a duplicate.
 
 // resubmits is the state that one application's resubmits share.
 type resubmits struct {

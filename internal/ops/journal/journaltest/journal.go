@@ -17,7 +17,7 @@ import (
 
 // Memory implements [journal.Store]. The zero value is ready to use.
 type Memory struct {
-	// Fail, if set, can reject an entry before it is appended.
+	// Fail, if set, can fail an entry before it is appended.
 	Fail func(journal.Entry) error
 
 	mu      sync.Mutex

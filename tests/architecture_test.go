@@ -145,7 +145,6 @@ var machinery = map[string]struct {
 	"policy":    {imports: []string{"breaker", "waitlist"}},
 	"breaker":   {},
 	"drain":     {},
-	"exchange":  {},
 	"flow":      {},
 	"grace":     {},
 	"jsonmerge": {},

@@ -229,9 +229,6 @@ func (l *lease) takeUsage() (spent cost, stuck <-chan struct{}) {
 
 const lapsedInOutage = "The claim may have expired during a store outage, and its holder may still renew it."
 
-// graceOwner lets package app give a worker and a committer one grace period.
-type graceOwner = grace.Owner
-
 // A leaseGrace applies the grace period after a store outage to store calls and claims.
 type leaseGrace struct{ *grace.Period }
 

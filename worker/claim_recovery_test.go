@@ -13,7 +13,6 @@ import (
 
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/worker"
-	"github.com/orderworker/orderworker/worker/internal/grace"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
@@ -228,7 +227,7 @@ func TestCommitter_WaitsForHolderAfterOutageThatOnlyItsWorkerSaw(t *testing.T) {
 
 		idle, err := worker.New(b.config, b.env.Broker(), b.open(), b.topUp(nil))
 		require.NoError(b, err)
-		grace.Share(other, idle)
+		other.ShareOutages(idle)
 
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -260,7 +259,7 @@ func TestCommitter_WaitsForHolderIfItStartsAfterOutage(t *testing.T) {
 		"in a program": func(_ context.Context, b *bank, c *worker.Committer) {
 			w, err := worker.New(b.config, b.env.Broker(), b.open(), b.topUp(nil))
 			require.NoError(b, err)
-			grace.Share(c, w)
+			c.ShareOutages(w)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,8 +16,6 @@ import (
 	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/worker/identity"
 	"github.com/orderworker/orderworker/worker/internal/drain"
-	"github.com/orderworker/orderworker/worker/internal/exchange"
-	"github.com/orderworker/orderworker/worker/internal/grace"
 )
 
 // A Request is a unit of work that does not come from a queue, such as an HTTP request.
@@ -43,6 +41,10 @@ type Request struct {
 	ContentType string
 	SessionID   string
 	Properties  map[string]any
+
+	// Exchange, if not nil, holds the request's events back until it is passed to
+	// [Committer.Report], which adds the HTTP response to them.
+	Exchange *Exchange
 }
 
 // A Response is the result of a successful [Committer.Commit].
@@ -72,10 +74,9 @@ type Response struct {
 type Committer struct {
 	pipeline *Pipeline
 	reporting
-	responseReporter
-	graceOwner
 	codes responseCodes
-	// closing is the drain of the requests whose server has none. Close begins it, through stop.
+	// closing retries the claims of requests that did not come through [Serve]. Close begins it,
+	// by calling stop.
 	closing *drain.Drain
 	stop    func()
 }
@@ -96,13 +97,11 @@ func NewCommitter(c Config, s Store) (*Committer, error) {
 
 	p.manifest.brokerless = true
 	committer.pipeline = p
-	committer.graceOwner = grace.NewOwner(p.leases.grace.Period)
 	committer.reporting, err = newReporting(p, c.Manifest.Source)
 	if err != nil {
 		return nil, err
 	}
 
-	committer.responseReporter = exchange.NewReporter(committer.reportResponse)
 	p.manifest.warnIfAbsent()
 	return committer, nil
 }
@@ -157,7 +156,7 @@ func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Res
 	}
 
 	r := c.newRequest()
-	ctx, report := c.begin(ctx, r)
+	ctx, report := c.begin(ctx, r, request.Exchange)
 	if err := c.register(ctx, request); err != nil {
 		c.pipeline.leases.grace.note(ctx, err)
 		report(storeFailed(ctx, err, 0), EventRequestFailed)
@@ -166,7 +165,7 @@ func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Res
 
 	r.commit(ctx, request.message(), request.bind(h))
 	rewordKeyRefusal(&r.t.result)
-	if err := r.finish(ctx, cmp.Or(drain.From(ctx), c.closing)); err != nil {
+	if err := r.finish(ctx, cmp.Or(serverDrain(ctx), c.closing)); err != nil {
 		c.observers.observe(Event{Kind: EventUnrecorded, DocumentID: r.t.commit.DocumentID, Err: err})
 	}
 
@@ -250,7 +249,7 @@ func (c *Committer) Read(ctx context.Context, request Request, h Handler) (Respo
 	}
 
 	r := c.newRequest()
-	ctx, report := c.begin(ctx, r)
+	ctx, report := c.begin(ctx, r, request.Exchange)
 
 	reader := &readOnly{inner: h}
 	res := r.read(ctx, request.message(), reader)

@@ -175,7 +175,7 @@ func (g requestGate) Cutoff() <-chan struct{} {
 	return g.Drain().Begun()
 }
 
-func (g requestGate) Drain() *drain.Drain { return drain.From(g.caller) }
+func (g requestGate) Drain() *drain.Drain { return serverDrain(g.caller) }
 
 func (g requestGate) Handler(ctx context.Context, step func()) error {
 	if err := context.Cause(g.caller); err != nil && !g.begun() {

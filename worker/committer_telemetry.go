@@ -14,19 +14,14 @@ import (
 
 	"github.com/orderworker/orderworker/internal/pace"
 	"github.com/orderworker/orderworker/internal/textfmt"
-	"github.com/orderworker/orderworker/worker/internal/exchange"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// responseReporter lets package workerhttp report its responses.
-type responseReporter = exchange.Reporter
-
-// begin starts a request's span. The returned function ends it, and emits the request's events.
-// Those of an HTTP request wait for its response.
-func (c *Committer) begin(ctx context.Context, r *request) (context.Context, func(*result, EventKind)) {
+// begin starts a request's span. The returned function ends it, and emits the request's events,
+// or leaves them in x for [Committer.Report] if x is not nil.
+func (c *Committer) begin(ctx context.Context, r *request, x *Exchange) (context.Context, func(*result, EventKind)) {
 	began := time.Now()
-	ctx, pending := exchange.Take(ctx)
 
 	var span trace.Span = noop.Span{}
 	if c.telemetry.tracer != nil {
@@ -52,10 +47,15 @@ func (c *Committer) begin(ctx context.Context, r *request) (context.Context, fun
 		}
 		describeRequest(span, e)
 
-		pending.Hold(func(response exchange.Response) {
-			c.observers.observe(c.withResponse(e, response))
+		emit := func(answered Exchange) {
+			c.observers.observe(c.withResponse(e, answered))
 			c.reportSending(e, &r.sending)
-		})
+		}
+		if x == nil {
+			emit(Exchange{})
+		} else {
+			x.emitResult = emit
+		}
 	}
 }
 
@@ -74,28 +74,28 @@ func (c *Committer) reportSending(request Event, s *sending) {
 }
 
 // reportResponse emits the event of an HTTP request that was answered without a result.
-func (c *Committer) reportResponse(ctx context.Context, r exchange.Response) {
+func (c *Committer) reportResponse(ctx context.Context, x Exchange) {
 	e := Event{
 		Kind:         EventRequestFailed,
 		Trace:        trace.SpanContextFromContext(ctx),
-		Reason:       textfmt.Clip(r.Code, maxLabel),
-		Detail:       r.Detail,
-		Err:          r.Err,
+		Reason:       textfmt.Clip(x.Code, maxLabel),
+		Detail:       x.Detail,
+		Err:          x.Err,
 		responseOnly: true,
 	}
-	if r.Status != 0 && r.Status < http.StatusInternalServerError {
+	if x.Status != 0 && x.Status < http.StatusInternalServerError {
 		e.Kind = EventRequestRejected
 		e.Cause = CauseRefused
 	}
 
-	c.observers.observe(c.withResponse(e, r))
+	c.observers.observe(c.withResponse(e, x))
 }
 
-func (c *Committer) withResponse(e Event, r exchange.Response) Event {
-	e.Route = r.Route
-	e.Status = r.Status
-	e.Code = c.codes.bound(r.Route, r.Status, textfmt.Clip(r.Code, maxLabel))
-	e.webhook = r.Webhook
+func (c *Committer) withResponse(e Event, x Exchange) Event {
+	e.Route = x.Route
+	e.Status = x.Status
+	e.Code = c.codes.bound(x.Route, x.Status, textfmt.Clip(x.Code, maxLabel))
+	e.webhook = x.Webhook
 	return e
 }
 

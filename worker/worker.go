@@ -10,15 +10,13 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/worker/internal/consumer"
-	"github.com/orderworker/orderworker/worker/internal/grace"
 )
 
 // A Worker consumes one queue or subscription. Create one with [New] and call [Worker.Run] once.
 type Worker struct {
 	consumer *consumer.Consumer
 	started  atomic.Bool
-	graceOwner
-	grace leaseGrace
+	grace    leaseGrace
 }
 
 // New returns a worker that receives from b, runs h and commits its effects to s. It reports
@@ -48,7 +46,6 @@ func New(c Config, b Broker, s Store, h Handler) (*Worker, error) {
 	}
 
 	w := &Worker{consumer: consumer.New(e.consumerConfig(b), e), grace: e.pipeline.leases.grace}
-	w.graceOwner = grace.NewOwner(e.pipeline.leases.grace.Period)
 	if err := e.observeState(w.consumer.State); err != nil {
 		return nil, err
 	}

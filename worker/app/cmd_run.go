@@ -13,7 +13,6 @@ import (
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/harness"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
-	"github.com/orderworker/orderworker/worker/internal/grace"
 )
 
 func newRun(sys system) *cobra.Command {
@@ -151,7 +150,7 @@ func openSource(ctx context.Context, sys system, c config, t *telemetry) (*runni
 		wc.Observer = s
 		w, err := worker.New(wc, c.workerBroker(), store, env.handler)
 		if err == nil && env.Committer != nil {
-			grace.Share(env.Committer, w)
+			env.Committer.ShareOutages(w)
 		}
 		return w, err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"slices"
 	"time"
@@ -14,8 +13,6 @@ import (
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
-	"github.com/orderworker/orderworker/worker/internal/drain"
-	"github.com/orderworker/orderworker/worker/internal/exchange"
 )
 
 // A route is a call of [Env.Handle].
@@ -51,7 +48,7 @@ func reportUnmatched(mux *http.ServeMux, committer *worker.Committer) http.Handl
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, pattern := mux.Handler(r); pattern == "" {
 			w = unmatchedWriter{w, func(status int) {
-				exchange.Report(r.Context(), committer, exchange.Response{Status: status, Code: "NoRoute"})
+				committer.Report(r.Context(), &worker.Exchange{Status: status, Code: "NoRoute"})
 			}}
 		}
 		mux.ServeHTTP(w, r)
@@ -101,9 +98,7 @@ func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(conte
 			"Set --http-address or WORKER_HTTP_ADDRESS to a free address, or to off", err)
 	}
 
-	stop := drain.New()
 	server := &http.Server{
-		BaseContext:       func(net.Listener) context.Context { return drain.With(context.Background(), stop) },
 		Handler:           c.routesHandler(mux, routes, committer),
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       time.Minute,
@@ -112,28 +107,15 @@ func (all sources) listenForRoutes(c config, log *slog.Logger) (serve func(conte
 	}
 
 	return func(ctx context.Context) error {
-		defer server.Close()
-		defer stop.End()
-
 		log.LogAttrs(ctx, slog.LevelInfo, "serving HTTP routes", slog.String("address", listener.Addr().String()))
-		failed := make(chan error, 1)
-		go func() { failed <- server.Serve(listener) }()
 
-		select {
-		case err := <-failed:
-			return fmt.Errorf("serve HTTP routes: %w", err)
-		case <-ctx.Done():
-		}
-
-		stop.Begin(c.Worker.DrainTimeout)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Worker.DrainTimeout)
-		defer cancel()
-
-		if errors.Is(server.Shutdown(ctx), context.DeadlineExceeded) {
+		err := worker.Serve(ctx, server, listener, c.Worker.DrainTimeout)
+		switch {
+		case errors.Is(err, context.DeadlineExceeded):
 			log.LogAttrs(ctx, slog.LevelWarn, "HTTP requests cancelled at the drain timeout")
+		case err != nil:
+			return fmt.Errorf("serve HTTP routes: %w", err)
 		}
-
-		stop.Wait()
 		return nil
 	}, nil
 }

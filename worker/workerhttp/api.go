@@ -36,7 +36,6 @@ import (
 
 	"github.com/orderworker/orderworker/internal/erasable"
 	"github.com/orderworker/orderworker/worker"
-	"github.com/orderworker/orderworker/worker/internal/exchange"
 )
 
 const (
@@ -176,7 +175,8 @@ func (e *endpoint) respond(ctx context.Context, out *responder, request worker.R
 		}
 	}()
 
-	reply = new(e.run(exchange.With(work, &out.result), request, h, out.signed))
+	request.Exchange = &out.result
+	reply = new(e.run(work, request, h, out.signed))
 }
 
 func (e *endpoint) run(ctx context.Context, request worker.Request, h worker.Handler, signed bool) response {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/orderworker/orderworker/worker/internal/exchange"
+	"github.com/orderworker/orderworker/worker"
 )
 
 // A responder is the only way in which a request is answered, so that no response goes unreported.
@@ -16,8 +16,8 @@ type responder struct {
 	// These are set during authentication; see [markWebhook]. Only a signature shows that the
 	// request is certainly a webhook.
 	webhook, signed bool
-	// result holds the events of the committer's result.
-	result exchange.Pending
+	// result is the request's Exchange, in which the Committer leaves the events of its result.
+	result worker.Exchange
 	sent   bool
 }
 
@@ -31,43 +31,52 @@ func markWebhook(r *http.Request, signed bool) {
 	}
 }
 
-// sendResult sends the response to the committer's result.
+// sendResult sends the response to the Committer's result.
 func (out *responder) sendResult(ctx context.Context, reply response) {
-	if !out.result.Release(out.describe(reply)) {
-		out.report(ctx, out.describe(reply))
-	}
+	out.describe(&out.result, reply)
+	out.report(ctx, &out.result)
 	out.write(reply)
 }
 
-// sendProblem answers without a result of the committer, which may still be working.
+// sendProblem answers without a result of the Committer. It leaves out.result alone, because after
+// a timeout the Committer is still using it on another goroutine.
 func (out *responder) sendProblem(ctx context.Context, p *problem) {
 	reply := p.response()
-	out.report(ctx, out.describe(reply))
+
+	var x worker.Exchange
+	out.describe(&x, reply)
+	out.report(ctx, &x)
 	out.write(reply)
 }
 
-// finish reports what no response has: a result that came after the timeout, or a panic.
+// finish reports a result that came after the timeout's response, and a panic that prevented any.
 func (out *responder) finish(ctx context.Context) {
-	out.result.Release(exchange.Response{Route: out.route})
+	if out.result.Status == 0 { // sendResult has not reported it
+		out.result.Route = out.route
+		out.report(ctx, &out.result)
+	}
 
 	if !out.sent {
-		out.report(ctx, exchange.Response{Route: out.route, Detail: "A panic ended the request without a response."})
+		out.report(ctx, &worker.Exchange{Route: out.route, Detail: "A panic ended the request without a response."})
 	}
 }
 
-func (out *responder) describe(reply response) exchange.Response {
-	described := exchange.Response{Route: out.route, Status: reply.Status, Webhook: out.webhook}
+// describe notes in x that the request is answered with reply.
+func (out *responder) describe(x *worker.Exchange, reply response) {
+	x.Route = out.route
+	x.Status = reply.Status
+	x.Webhook = out.webhook
+
 	if p := reply.problem; p != nil {
-		described.Code = p.Code
-		described.Detail = p.Detail
-		described.Err = p.cause
+		x.Code = p.Code
+		x.Detail = p.Detail
+		x.Err = p.cause
 	}
-	return described
 }
 
-func (out *responder) report(ctx context.Context, r exchange.Response) {
+func (out *responder) report(ctx context.Context, x *worker.Exchange) {
 	if out.api.Committer != nil { // otherwise the route is misconfigured, and has no logger
-		exchange.Report(ctx, out.api.Committer, r)
+		out.api.Committer.Report(ctx, x)
 	}
 }
 

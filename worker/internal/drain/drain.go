@@ -114,14 +114,3 @@ func (d *Drain) Wait() {
 		}
 	}
 }
-
-type key struct{}
-
-// With returns a context for the requests of a server that stops with d.
-func With(ctx context.Context, d *Drain) context.Context { return context.WithValue(ctx, key{}, d) }
-
-// From returns the drain of a request's context, or nil.
-func From(ctx context.Context) *Drain {
-	d, _ := ctx.Value(key{}).(*Drain)
-	return d
-}

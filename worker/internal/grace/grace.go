@@ -1,6 +1,5 @@
 // Package grace times the period after a store outage in which an expired lease does not show that
-// its holder is gone, because no holder could renew. It lets a program's worker and committer share
-// that period, and adds nothing to the public API.
+// its holder is gone, because no holder could renew.
 package grace
 
 import (
@@ -37,19 +36,6 @@ func (p *Period) Active() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// An Owner is embedded in a worker and in a committer, where [Share] finds it.
-type Owner struct {
-	period *Period
-}
-
-// NewOwner returns the Owner of p.
-func NewOwner(p *Period) Owner { return Owner{p} }
-
-func (o Owner) gracePeriod() *Period { return o.period }
-
-// Share makes an outage that either one sees count for both. The worker must not be running yet.
-func Share(committer, worker interface{ gracePeriod() *Period }) {
-	shared := committer.gracePeriod()
-	shared.Start() // requests may arrive before the worker runs
-	worker.gracePeriod().until = shared.until
-}
+// Follow makes p and leader begin and end together, so that an outage that extends either counts
+// for both. p must not be in use yet.
+func (p *Period) Follow(leader *Period) { p.until = leader.until }

@@ -216,9 +216,9 @@ func consult(
 		case found.found == foundUnknown:
 			return Effects{}, recorded, errUnknown
 		case found.effects.ignored != "":
-			return Ignore(found.effects.ignored), append(history.Steps, answered(pending[i:])...), nil
+			return Ignore(found.effects.ignored), append(history.Steps, withNullResults(pending[i:])...), nil
 		case found.found == foundDone:
-			return found.effects, append(history.Steps, answered(pending[i:])...), nil
+			return found.effects, append(history.Steps, withNullResults(pending[i:])...), nil
 		case s.Name == "" || found.step != s.Name:
 			return Effects{}, recorded, &unresolvedError{fmt.Sprintf(
 				"The reconciler returned StepDone for %q, but Claim.PendingStep is %q.", found.step, s.Name)}
@@ -235,9 +235,9 @@ func consult(
 	return Effects{}, recorded, &resumeError{history}
 }
 
-// answered returns pending steps as [Done] leaves them: no longer in doubt, although it gives no
+// withNullResults returns pending steps as [Done] leaves them: no longer in doubt, although it gives no
 // result.
-func answered(pending []steps.Step) (done []steps.Step) {
+func withNullResults(pending []steps.Step) (done []steps.Step) {
 	for _, s := range pending {
 		if s.Name != "" {
 			s.Result = []byte("null")

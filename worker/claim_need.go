@@ -16,10 +16,10 @@ import (
 type claimNeed struct {
 	claimsOn  bool
 	inTxStore bool
-	// callsNothing is true if the handler is [Unclaimed]. inherited is true if the message is
+	// callsNothing is true if the handler is [Unclaimed]. keyClaimed is true if the message is
 	// claimed even so, because its key already was.
 	callsNothing bool
-	inherited    bool
+	keyClaimed   bool
 	// unqueued is true for a request or a correction, which no queue retries or dead-letters.
 	unqueued bool
 	calls    knownCalls
@@ -31,12 +31,12 @@ func newClaimNeed(p *Pipeline) claimNeed {
 
 // needed reports whether the message is claimed before its handler runs.
 func (n *claimNeed) needed() bool {
-	return n.claimsOn && (!n.callsNothing || n.inherited)
+	return n.claimsOn && (!n.callsNothing || n.keyClaimed)
 }
 
 // inherit makes an [Unclaimed] message continue the claim that its key has. Only a claimed run
 // applies the policy, asks the reconciler and accounts for the recorded steps.
-func (n *claimNeed) inherit() { n.inherited = true }
+func (n *claimNeed) inherit() { n.keyClaimed = true }
 
 // missed reports whether an [Unclaimed] message has met an expired claim of its own.
 func (n *claimNeed) missed(res *result) bool {
@@ -170,9 +170,9 @@ func (u *run) forbidsOnce(ctx context.Context) bool {
 	return u.callsNothing
 }
 
-// escapesTo reports whether a router is about to take a run out of the [Unclaimed] route for which
+// leavesUnclaimedFor reports whether a router is about to take a run out of the [Unclaimed] route for which
 // it began. That happens if middleware changes the message's type. u may be nil.
-func (u *run) escapesTo(h Handler, m Message) bool {
+func (u *run) leavesUnclaimedFor(h Handler, m Message) bool {
 	return u != nil && u.callsNothing && u.pipeline.claimsOn() &&
 		u.insideUnclaimed.Load() == 0 && !inspect(h, m).unclaimed
 }

@@ -189,7 +189,7 @@ func decodeResult[T any](ledger *steps.Ledger, name string, result []byte) (valu
 		}
 	}
 	if err != nil {
-		ledger.Reject(name)
+		ledger.MarkUndecodable(name)
 		return value, fmt.Errorf("worker: the result of step %q %w", name, err)
 	}
 	return value, nil

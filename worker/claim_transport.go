@@ -22,18 +22,18 @@ import (
 // may have arrived. A failure to connect precedes the request.
 func mayHaveArrived(err error) bool {
 	switch {
-	case err == nil, deniesRequest(err):
+	case err == nil, rulesOutEffect(err):
 		return false
-	case cutsCall(err):
-		return !anyCause(err, deniesRequest)
+	case interruptsCall(err):
+		return !anyCause(err, rulesOutEffect)
 	}
 	return slices.ContainsFunc(causes(err), mayHaveArrived)
 }
 
-// cutsCall reports whether err itself, without its causes, ends a call before its whole response.
+// interruptsCall reports whether err itself, without its causes, ends a call before its whole response.
 //
 //nolint:errorlint // the callers walk the tree, because each joined error is judged separately
-func cutsCall(err error) bool {
+func interruptsCall(err error) bool {
 	switch e := err.(type) {
 	case *url.Error, *net.OpError, *amqp.ConnError, *amqp.SessionError, *amqp.LinkError:
 		return true
@@ -56,20 +56,20 @@ func cutsCall(err error) bool {
 		"net/http: request canceled", "http: unexpected EOF", "malformed chunked encoding")
 }
 
-// deniesRequest reports whether err itself, without its causes, shows that no external call has
+// rulesOutEffect reports whether err itself, without its causes, shows that no external call has
 // taken effect.
 //
-//nolint:errorlint // as for cutsCall
-func deniesRequest(err error) bool {
+//nolint:errorlint // as for interruptsCall
+func rulesOutEffect(err error) bool {
 	switch e := err.(type) {
 	case noEffectError, *UnavailableError, *MisconfiguredError: // a store's error is about no external call
 		return true
 	case *net.DNSError, *tls.CertificateVerificationError:
 		return true
 	case *net.OpError:
-		refusedHandshake := e.Op == "remote error" && contains(e.Error(), "handshake", "certificate",
+		failedHandshake := e.Op == "remote error" && contains(e.Error(), "handshake", "certificate",
 			"protocol version", "unrecognized name", "insufficient security", "no application protocol")
-		return refusedHandshake || hasPrefix(e.Op, "dial", "proxyconnect", "socks")
+		return failedHandshake || hasPrefix(e.Op, "dial", "proxyconnect", "socks")
 	case *url.Error:
 		return e.Op == "parse" || e.Err != nil && isStatusText(e.Err.Error()) // a proxy has refused the tunnel
 	case *azservicebus.Error: // which does not unwrap

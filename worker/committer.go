@@ -95,7 +95,7 @@ func NewCommitter(c Config, s Store) (*Committer, error) {
 		return nil, err
 	}
 
-	p.manifest.brokerless = true
+	p.manifest.cannotConfirm = true
 	committer.pipeline = p
 	committer.reporting, err = newReporting(p, c.Manifest.Source)
 	if err != nil {
@@ -163,7 +163,7 @@ func (c *Committer) Commit(ctx context.Context, request Request, h Handler) (Res
 		return Response{}, err
 	}
 
-	r.commit(ctx, request.message(), request.bind(h))
+	r.commit(ctx, request.message(), request.handlerFor(h))
 	rewordKeyRefusal(&r.t.result)
 	if err := r.finish(ctx, cmp.Or(serverDrain(ctx), c.closing)); err != nil {
 		c.observers.observe(Event{Kind: EventUnrecorded, DocumentID: r.t.commit.DocumentID, Err: err})
@@ -219,9 +219,9 @@ func (r Request) message() *azservicebus.ReceivedMessage {
 	}
 }
 
-// bind makes h always write an inbox record, and routes to it by the operation, because routed
+// handlerFor makes h always write an inbox record, and routes to it by the operation, because routed
 // types are recorded and compared. The operation is hashed, since recorded types are truncated.
-func (r Request) bind(h Handler) Handler {
+func (r Request) handlerFor(h Handler) Handler {
 	recorded := Wrap(h, HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
 		effects, err := h.Handle(ctx, m)
 		effects.withoutRecord = false

@@ -174,8 +174,8 @@ func responseAttributes(e Event) []attribute.KeyValue {
 	return attrs
 }
 
-// answered records the metrics of a request.
-func (t *telemetry) answered(ctx context.Context, e Event) {
+// recordRequest records the metrics of a request.
+func (t *telemetry) recordRequest(ctx context.Context, e Event) {
 	if e.Status != 0 {
 		t.responses.Add(ctx, 1, metric.WithAttributes(append(responseAttributes(e), t.queue)...))
 	}

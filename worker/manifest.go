@@ -86,7 +86,7 @@ func MigrateManifest(ctx context.Context, c Config, s Store, m Migration) error 
 		return fmt.Errorf("worker: migration overlap %v is negative", m.Overlap)
 	}
 
-	guard.brokerless = !m.ShareConsumer
+	guard.cannotConfirm = !m.ShareConsumer
 	_, err := manifest.Update(ctx, guard.store, nil, func(log manifest.Log) (*manifest.Generation, error) {
 		next, history := guard.proposal(log)
 		same := len(history) > 0 && next.Identity == history.Last().Identity

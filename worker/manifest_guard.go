@@ -18,36 +18,36 @@ const manifestMaxAge = 30 * time.Second
 
 // A manifestGuard checks one Config against the manifest. It is safe for concurrent use.
 type manifestGuard struct {
-	config   Config
-	store    ManifestStore // nil without a manifest
-	location string
-	place    string // what the location is called
-	// brokerless is true for a writer that cannot tell whether the source exists.
-	brokerless bool
-	view       atomic.Pointer[manifestView]
-	conflict   chan error // holds the first mismatch, for watch
-	// founded tells watch that this process has proposed the first generation of a source that sends.
-	founded chan struct{}
-	changed atomic.Bool // the handler has returned changes
+	config       Config
+	store        ManifestStore // nil without a manifest
+	location     string
+	locationKind string // "container" or "store", for logs
+	// cannotConfirm is true for a writer that cannot tell whether the source exists.
+	cannotConfirm bool
+	view          atomic.Pointer[manifestView]
+	conflict      chan error // holds the first mismatch, for watch
+	// firstProposed tells watch that this process has proposed the first generation of a source that sends.
+	firstProposed chan struct{}
+	changed       atomic.Bool // the handler has returned changes
 
-	turn       chan struct{} // a cancellable mutex for the fields below
-	log        manifest.Log
-	verifiedAt time.Time
-	registered bool
-	first      bool // it is creating the source's first generation, and has yet to log that
-	warned     bool // of an exposure
+	lock             chan struct{} // a cancellable mutex for the fields below
+	log              manifest.Log
+	verifiedAt       time.Time
+	registered       bool
+	creatingFirst    bool // it is creating the source's first generation, and has yet to log that
+	warnedOfExposure bool
 }
 
 func newManifestGuard(c Config, s Store, a *admission.Admitter) *manifestGuard {
-	g := &manifestGuard{config: c, conflict: make(chan error, 1), turn: make(chan struct{}, 1)}
-	g.founded = make(chan struct{}, 1)
+	g := &manifestGuard{config: c, conflict: make(chan error, 1), lock: make(chan struct{}, 1)}
+	g.firstProposed = make(chan struct{}, 1)
 	g.view.Store(&manifestView{admitter: a})
 
 	if store, ok := s.(ManifestStore); ok {
 		g.location = store.Location()
-		g.place = "container"
+		g.locationKind = "container"
 		if _, ok := s.(TxStore); ok {
-			g.place = "store"
+			g.locationKind = "store"
 		}
 		if c.Manifest.Source != "" {
 			g.store = store
@@ -82,8 +82,8 @@ func (g *manifestGuard) sync(ctx context.Context, write bool, maxAge time.Durati
 	defer cancel()
 
 	select {
-	case g.turn <- struct{}{}:
-		defer func() { <-g.turn }()
+	case g.lock <- struct{}{}:
+		defer func() { <-g.lock }()
 	case <-ctx.Done():
 		return &UnavailableError{Cause: fmt.Errorf("read the consumer manifest: %w", ctx.Err())}
 	}
@@ -95,7 +95,7 @@ func (g *manifestGuard) sync(ctx context.Context, write bool, maxAge time.Durati
 
 	var err error
 	g.log, err = manifest.Update(ctx, g.store, g.log, func(log manifest.Log) (*manifest.Generation, error) {
-		return g.reconcile(log, write)
+		return g.nextGeneration(log, write)
 	})
 
 	switch {
@@ -113,8 +113,8 @@ func (g *manifestGuard) sync(ctx context.Context, write bool, maxAge time.Durati
 	return err
 }
 
-// reconcile returns the generation to append, or adopts the log if there is none.
-func (g *manifestGuard) reconcile(log manifest.Log, write bool) (*manifest.Generation, error) {
+// nextGeneration returns the generation to append, or adopts the log if there is none.
+func (g *manifestGuard) nextGeneration(log manifest.Log, write bool) (*manifest.Generation, error) {
 	next, history := g.proposal(log)
 	if err := checkIdentity(history, next); err != nil {
 		return nil, err
@@ -123,10 +123,10 @@ func (g *manifestGuard) reconcile(log manifest.Log, write bool) (*manifest.Gener
 		return nil, err
 	}
 	if write && (len(history) == 0 || !next.Equivalent(history.Last())) {
-		g.first = g.first || len(history) == 0
+		g.creatingFirst = g.creatingFirst || len(history) == 0
 		if len(history) == 0 && len(g.config.Outbox.Destinations) > 0 {
 			select {
-			case g.founded <- struct{}{}:
+			case g.firstProposed <- struct{}{}:
 			default:
 			}
 		}
@@ -157,7 +157,7 @@ func (g *manifestGuard) proposal(log manifest.Log) (manifest.Generation, manifes
 	// Without separate records, the flag would also say that the source embeds none.
 	next.Changes = c.Manifest.Changes || next.InboxRecords && len(history) > 0 && history.Last().Changes
 	next.Claims = c.Claim.Lease > 0
-	next.Unconfirmed = g.brokerless && !history.Confirmed()
+	next.Unconfirmed = g.cannotConfirm && !history.Confirmed()
 	return next, history
 }
 
@@ -198,7 +198,7 @@ func (g *manifestGuard) watch(ctx context.Context, grace leaseGrace) error {
 			return nil
 		case err := <-g.conflict:
 			return err
-		case <-g.founded:
+		case <-g.firstProposed:
 			// Sources that start together register in any order, and a sender needs its receivers. One
 			// with sessions takes several seconds.
 			wait = time.Second
@@ -232,16 +232,16 @@ func (g *manifestGuard) report(ctx context.Context) {
 	}
 
 	next, _ := g.proposal(g.log)
-	if g.first { // which is also what a wrong container looks like
-		g.first = false
+	if g.creatingFirst { // which is also what a wrong container looks like
+		g.creatingFirst = false
 		g.config.Logger.LogAttrs(ctx, slog.LevelInfo, "created the first consumer manifest for this source",
 			slog.String("queue", next.Source),
-			slog.String(g.place, g.location),
-			slog.String("fix", "If the source was consumed before, check that this is its "+g.place+"."))
+			slog.String(g.locationKind, g.location),
+			slog.String("fix", "If the source was consumed before, check that this is its "+g.locationKind+"."))
 	}
 
-	if e, exposed := g.log.Exposure(next); exposed && !g.warned {
-		g.warned = true
+	if e, exposed := g.log.Exposure(next); exposed && !g.warnedOfExposure {
+		g.warnedOfExposure = true
 		g.config.Logger.LogAttrs(ctx, slog.LevelWarn, "inbox records are inside documents that another source changes",
 			slog.String("detail", e.String()),
 			slog.String("fix", e.Fix()))

@@ -36,10 +36,10 @@ const (
 	// that lists no more than outageListing outboxes.
 	outageSweeps  = 4
 	outageListing = 5000
-	// A relay that meets others before it has sent one in crowdedShare of its outboxes is one of many.
+	// A relay that meets others before it has sent one in manyRelaysShare of its outboxes is one of many.
 	// That matters from costlyListing outboxes on, whose listing costs about 100 request units.
-	crowdedShare  = 6
-	costlyListing = 500
+	manyRelaysShare = 6
+	costlyListing   = 500
 )
 
 // An outboxRelay sends the messages that no delivery sent. It does not need the incoming message,
@@ -176,10 +176,10 @@ func (s *outboxSweep) pause() time.Duration {
 	every := s.relay.outboxes.config.SweepEvery
 	sent := int(s.sent.Load())
 	outdated := s.skipped.Load() || time.Since(s.began) >= s.relay.outboxes.config.SweepAfter
-	crowded := s.skipped.Load() && sent*crowdedShare < s.listed
+	oneOfMany := s.skipped.Load() && sent*manyRelaysShare < s.listed
 
 	switch {
-	case crowded && s.paced.Load() && s.listed >= costlyListing:
+	case oneOfMany && s.paced.Load() && s.listed >= costlyListing:
 		// The others can use all the throughput, and another listing would only take some of it.
 		return every
 	case outdated && sent > 0:
@@ -246,11 +246,11 @@ func (s *outboxSweep) takeUp(ctx context.Context, u Unsent, lost *atomic.Int64) 
 	s.slots <- struct{}{}
 	defer func() { <-s.slots }()
 
-	abandoned := func() bool { return ctx.Err() != nil || lost.Load() >= maxLostRaces }
-	if !abandoned() {
+	skip := func() bool { return ctx.Err() != nil || lost.Load() >= maxLostRaces }
+	if !skip() {
 		s.awaitTick(ctx, u)
 	}
-	if abandoned() {
+	if skip() {
 		s.skipped.Store(true)
 		return u, false, nil
 	}

@@ -241,8 +241,8 @@ func (o *outboxes) close() {
 	}
 }
 
-// young reports whether the first attempt to send u may still be in progress.
-func (u Unsent) young() bool {
+// justCommitted reports whether the first attempt to send u may still be in progress.
+func (u Unsent) justCommitted() bool {
 	return u.Age < headStart && u.Attempts == 0 && u.LastError == "" && !u.Replayed
 }
 
@@ -303,7 +303,7 @@ func (s *sending) firstOutbox(ctx context.Context, c *Commit, replyTo string, re
 	// The delivery that committed a young outbox is probably still sending it. If that cannot be
 	// confirmed, another copy is better than a missing reply.
 	u := res.replay
-	for wait := headStart / 16; u != nil && u.young() && wait < headStart; wait *= 2 {
+	for wait := headStart / 16; u != nil && u.justCommitted() && wait < headStart; wait *= 2 {
 		if !backoff.Sleep(ctx, wait) {
 			return nil, context.Cause(ctx)
 		}

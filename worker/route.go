@@ -176,7 +176,7 @@ func callRoute(ctx context.Context, h Handler, m Message) (Effects, error) {
 	switch ignoring := u != nil && u.exemption.ignoring(); {
 	case ignoring && !inspect(h, m).ignored: // middleware has changed the type
 		return Effects{}, u.exemption.revoke()
-	case !ignoring && u.escapesTo(h, m):
+	case !ignoring && u.leavesUnclaimedFor(h, m):
 		return Effects{}, errRerouted
 	}
 

@@ -94,7 +94,7 @@ func (r *Router) locateHeader(m Message, name string) string {
 
 // followsFromRequest reports whether the type at a source is determined by an HTTP request's URL and
 // body. If those are equal, only a deployment can have changed it. The outermost router is that of
-// [Request.bind], which compares the URL.
+// [Request.handlerFor], which compares the URL.
 func followsFromRequest(source string) bool {
 	return source != sourceRouter+"0" && !strings.HasPrefix(source, sourceHeader)
 }

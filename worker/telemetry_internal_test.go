@@ -152,5 +152,5 @@ func TestConflicts_ExpireAndStayBounded(t *testing.T) {
 	for i := range 3 * maxConflicts {
 		c.count(fmt.Sprint(i), now.Add(4*time.Hour+time.Duration(i)))
 	}
-	require.LessOrEqual(t, len(c.runs), maxConflicts)
+	require.LessOrEqual(t, len(c.byID), maxConflicts)
 }

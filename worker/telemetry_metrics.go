@@ -242,7 +242,7 @@ func (t *telemetry) Observe(e Event) {
 		t.finished(ctx, e)
 	case EventRequestCommitted, EventRequestRepeated, EventRequestIgnored, EventRequestRead, EventRequestRejected,
 		EventRequestFailed:
-		t.answered(ctx, e)
+		t.recordRequest(ctx, e)
 	}
 
 	for _, c := range t.counters[e.Kind] {

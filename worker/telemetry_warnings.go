@@ -173,15 +173,15 @@ const (
 // from many one-off conflicts. It resets when it has too many keys. It is safe for concurrent use.
 type conflicts struct {
 	mu   sync.Mutex
-	runs map[string]conflictRun
+	byID map[string]conflictCount
 }
 
-type conflictRun struct {
+type conflictCount struct {
 	count int
 	last  time.Time
 }
 
-func newConflicts() *conflicts { return &conflicts{runs: map[string]conflictRun{}} }
+func newConflicts() *conflicts { return &conflicts{byID: map[string]conflictCount{}} }
 
 // count records a conflict on a document ID and returns the number so far. The count restarts after
 // conflictWindow without a conflict.
@@ -189,16 +189,16 @@ func (c *conflicts) count(id string, now time.Time) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	run := c.runs[id]
-	if now.Sub(run.last) > conflictWindow {
-		run.count = 0
+	recent := c.byID[id]
+	if now.Sub(recent.last) > conflictWindow {
+		recent.count = 0
 	}
-	run.count++
-	run.last = now
+	recent.count++
+	recent.last = now
 
-	if _, known := c.runs[id]; !known && len(c.runs) >= maxConflicts {
-		clear(c.runs)
+	if _, known := c.byID[id]; !known && len(c.byID) >= maxConflicts {
+		clear(c.byID)
 	}
-	c.runs[id] = run
-	return run.count
+	c.byID[id] = recent
+	return recent.count
 }

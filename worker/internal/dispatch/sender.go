@@ -188,25 +188,25 @@ func (c *senderConnection) send(ctx context.Context, to string, messages []*azse
 		return err
 	}
 
-	var rejected partlySentError
+	var failed partlySentError
 	for next, limit := 0, len(messages); next < len(messages); {
 		n, err := sendBatch(ctx, s, messages[next:min(next+limit, len(messages))])
 		switch {
 		case err == nil:
 			next += n
 		case !brokerfault.Of(err).OfMessage() || brokerfault.LinkEnded(err):
-			return &partlySentError{append(rejected.left, indexRange(next, len(messages))...), err}
+			return &partlySentError{append(failed.left, indexRange(next, len(messages))...), err}
 		case n > 1:
 			limit = 1 // send individually to find the rejected one
 		default:
-			rejected.left = append(rejected.left, next)
-			rejected.err = err
+			failed.left = append(failed.left, next)
+			failed.err = err
 			next++
 		}
 	}
 
-	if rejected.err != nil {
-		return &rejected
+	if failed.err != nil {
+		return &failed
 	}
 
 	return nil

@@ -71,7 +71,7 @@ type Ledger struct {
 
 	mu        sync.Mutex
 	history   History
-	inherited int             // how many of the steps earlier attempts recorded
+	earlier   int             // how many of the steps earlier attempts recorded
 	started   map[string]bool // steps that this run has called and that may have taken effect
 	reached   map[string]bool // steps whose result this run has received
 	known     map[string]bool // steps that this run has begun or read
@@ -107,7 +107,7 @@ func (l *Ledger) Adopt(h History) {
 
 	l.history = h
 	l.history.Steps = slices.Clone(h.Steps)
-	l.inherited = len(h.Steps)
+	l.earlier = len(h.Steps)
 }
 
 // Begin returns the result of a step. If there is none, it records the intent to make the call,
@@ -251,7 +251,7 @@ func (l *Ledger) Undo(name string) {
 	defer l.mu.Unlock()
 
 	delete(l.started, name)
-	if i := l.history.index(name); i >= l.inherited {
+	if i := l.history.index(name); i >= l.earlier {
 		l.history.Steps = slices.Delete(l.history.Steps, i, i+1)
 	}
 }
@@ -275,9 +275,9 @@ func (l *Ledger) Supplied(name string) bool {
 	return i >= 0 && l.history.Steps[i].Supplied
 }
 
-// Reject records that the run cannot use a step's result, and so has skipped it after all. If the
+// MarkUndecodable records that the run cannot use a step's result, and so has skipped it after all. If the
 // result was supplied, the step is in doubt again, so that a mistyped result can be corrected.
-func (l *Ledger) Reject(name string) {
+func (l *Ledger) MarkUndecodable(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

@@ -23,12 +23,57 @@ const PropertyResubmitCount = "orderworker-resubmit-count"
 
 // ClaimConfig enables claims, for handlers with external effects such as payments. The inbox record
 // is stored as in progress before the handler runs, and completed with its effects. Claims require
-// separate inbox records and cost one more write per message. See also [Once] and
-// [Unclaimed].
+// separate inbox records and cost one more write per message. See also [Once] and [Unclaimed].
+//
+// An attempt is one holding of the claim. It is in doubt if it may have had an external effect that
+// nothing records. Message.Claim.Attempt numbers the attempts, and can serve as a fencing token: it
+// does not decrease before the message has its final answer, unless a manifest migration moves the
+// record.
+//
+// # Before the run
+//
+// The state of the message's inbox record decides:
+//
+//   - Absent, or a released claim: the worker claims it and runs the handler.
+//   - Claimed by another attempt: the message waits, which does not count as a failure.
+//   - An expired claim with a result for every step, or with no step under OnceOnly: the worker
+//     takes it over and runs the handler, which continues after those steps.
+//   - Any other expired claim is in doubt, and goes to the [Reconciler] or the [ClaimPolicy].
+//   - Committed: the message is completed without a run.
+//
+// A replica that has separate inbox records but no claims never commits over a claim. It waits, and
+// dead-letters the message as ClaimExpired once the claim has expired.
+//
+// # After the run
+//
+// For a handler without [Once], the end of the run decides:
+//
+//   - Effects complete the claim, in their transaction.
+//   - [Reject], [Ignore], [RetryAfter], [NoEffect] and ordinary errors state that nothing happened
+//     externally. The claim is released, and then counts as no record.
+//   - [InDoubt], and a timeout or a transport error after connecting, leave it expired and in
+//     doubt. So do a panic, a handler timeout, a lost lock, a shutdown and invalid effects.
+//   - So does a failed read or query, or a document that [Load] or [Query] cannot decode. The
+//     handler may be passing that error on after its call.
+//   - After a crash, the claim is in doubt when its lease ends.
+//
+// With Once, these rules apply to the function of each step instead.
+//
+// A later run cannot clear a doubt by failing. If it commits, rejects or ignores without reaching
+// the step in doubt, the message is dead-lettered as ClaimExpired. So is an Ignore after a doubt
+// that no step names, unless it comes from [IgnoreUnknown].
+//
+// If a call may have been made, Ignore and [Change.OrIgnore] commit the inbox record alone, so that
+// a duplicate cannot repeat the call, and [Effects.WithoutRecord] has no effect. Under OnceOnly, a
+// run without steps has made no call, so all three work as they do without claims.
 type ClaimConfig struct {
 	// Lease is how long a claim lasts without renewal, in whole seconds by the store's clock. A
 	// crashed worker delays its message by this long. It must be at least three times StoreTimeout.
 	// Zero disables claims.
+	//
+	// It is renewed every third of its length, also for a handler that ignores its timeout. After a
+	// store outage or a start, an expired claim is not treated as in doubt until its holder has had
+	// time to renew it.
 	Lease time.Duration
 	// OnExpired applies to an expired claim that is in doubt. The default is [TakeOver].
 	OnExpired ClaimPolicy
@@ -150,7 +195,8 @@ type ClaimRecord struct {
 	// Released is true if the attempt had no effect. The record then counts as absent.
 	Released bool
 	// Final is true if no retry follows the attempt. A store may let a released, final claim expire
-	// like a committed record, and need not return this field.
+	// like a committed record, and need not return this field. No other claim may expire, because
+	// the next attempt continues its numbering.
 	Final bool
 	// DeadLettered is true if the message was dead-lettered with this claim in doubt. [TakeOver]
 	// then does not apply to its duplicates.
@@ -187,8 +233,11 @@ type resumeError struct{ history steps.History }
 
 func (*resumeError) Error() string { return "worker: the earlier attempt is reconciled" }
 
-// consult asks a reconciler about each pending step, or about the attempt if it has no steps. It
-// expresses the findings as a handler's result and the steps to commit with it, or as a [resumeError].
+// consult asks a reconciler about each pending step, or about the attempt if none is pending.
+//
+// After [Done], it returns the effects and the steps to commit with them. If every step is either
+// [StepDone] or [NotDone], the error is a [resumeError], and the handler can run. After [Unknown]
+// it is an [unresolvedError].
 func consult(
 	ctx context.Context,
 	reconciler Reconciler,
@@ -235,8 +284,8 @@ func consult(
 	return Effects{}, recorded, &resumeError{history}
 }
 
-// withNullResults returns pending steps as [Done] leaves them: no longer in doubt, although it gives no
-// result.
+// withNullResults returns pending steps as [Done] leaves them. It gives no results, but a step
+// without one would still be in doubt.
 func withNullResults(pending []steps.Step) (done []steps.Step) {
 	for _, s := range pending {
 		if s.Name != "" {

@@ -46,7 +46,9 @@ func (e *claimEditor) rewrite(ctx context.Context, expired *ClaimRecord, recorde
 		Released: len(recorded) == 0,
 		Awaiting: expired.Awaiting,
 	}
-	if claim.Awaiting != AwaitingQueue && claim.Awaiting != AwaitingClosure { // after a finding, a retry can go on
+
+	// Once an operator has resolved a request's doubt, its caller's retry can go on.
+	if claim.Awaiting != AwaitingQueue && claim.Awaiting != AwaitingClosure {
 		claim.Awaiting = AwaitingCaller
 	}
 	return e.store(ctx, claim, steps.History{Steps: recorded})
@@ -67,7 +69,8 @@ func newClaimMove(home *arrival, from location, record Record, spent *cost) *cla
 	return m
 }
 
-// run moves the claim if it has expired. Without a result, it has left the earlier location.
+// run moves the claim if it has expired. A nil result means that the claim has left the earlier
+// location.
 func (m *claimMove) run(ctx context.Context) *result {
 	judged := m.from.judge(Outcome{Existing: &m.record})
 	if judged.judgement != ClaimExpired {
@@ -85,7 +88,7 @@ func (m *claimMove) run(ctx context.Context) *result {
 }
 
 // copy reports whether the record at the current location remembers every call of the expired
-// claim, after writing one if there is room.
+// claim, after writing a copy there if the key has no record yet.
 func (m *claimMove) copy(ctx context.Context) (bool, *result) {
 	expired, old := m.record, &m.from.commit
 	if !expired.InDoubt() && len(expired.Steps) == 0 {

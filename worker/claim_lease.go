@@ -29,6 +29,11 @@ type leaseConfig struct {
 
 // A lease keeps one claim on a message in the store, for one handler run. The transaction, the
 // renewal goroutine and the handler's [Once] calls share it.
+//
+// Every write replaces the whole claim, with its steps, and is conditional on the ETag of the
+// previous one. Suppose that replica A freezes until its lease has expired, and replica B takes the
+// claim over. A's next write, be it a renewal, a step or the commit, finds B's record and changes
+// nothing. Expiry is judged by the store's clock, so the replicas' clocks do not matter.
 type lease struct {
 	leaseConfig
 
@@ -110,7 +115,8 @@ func (l *lease) complete(
 // save writes the claim and its steps, which also renews it. It does not wait for the pacer.
 func (l *lease) save(ctx context.Context) (Outcome, error) { return l.savePaced(pace.Urgent(ctx)) }
 
-// savePaced is save for a write that precedes a call, and so can wait if it is throttled.
+// savePaced is save for a write that precedes an external call. It can wait for the pacer, because
+// no result is lost while it does.
 func (l *lease) savePaced(ctx context.Context) (Outcome, error) {
 	o, err := callStore(ctx, l.calls, func(ctx context.Context) (Outcome, error) {
 		return l.exclusively(ctx, l.message, l.store.Claim)
@@ -129,7 +135,9 @@ func (l *lease) savePaced(ctx context.Context) (Outcome, error) {
 	return o, err
 }
 
-// saveEventually repeats save in the background until the store responds or d is over.
+// saveEventually repeats save in the background until the store responds or d is over. A step
+// stays in doubt if d ends first, or if a replica that is not in its [leaseGrace] finds the claim
+// first.
 func (l *lease) saveEventually(ctx context.Context, d *drain.Drain) {
 	d.Retry(ctx, func(ctx context.Context) bool {
 		_, err := l.save(ctx)
@@ -137,7 +145,7 @@ func (l *lease) saveEventually(ctx context.Context, d *drain.Drain) {
 			return true
 		}
 
-		if classify(err).cause == CauseMisconfigured { // which only an operator can end
+		if classify(err).cause == CauseMisconfigured { // it lasts until an operator acts, so retry slowly
 			backoff.Sleep(ctx, l.renewEvery)
 		}
 		return false
@@ -217,7 +225,8 @@ func (l *lease) forHandler() admission.Claim {
 	return admission.Claim{Attempt: l.claim.Number, Previous: l.ledger.State().Previous, Origin: l.claim.Origin}
 }
 
-// takeUsage returns the cost of the writes since the last call, and the latest that got stuck.
+// takeUsage returns the cost of the writes since the last call. stuck is nil, or stays open while
+// the latest write that ignored its context is still running.
 func (l *lease) takeUsage() (spent cost, stuck <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -239,5 +248,6 @@ func (g leaseGrace) note(ctx context.Context, err error) {
 	}
 }
 
-// covers reports whether a claim's lease has lapsed while its holder may still renew it.
+// covers reports whether the holder of an expired claim may yet renew it. One that has ended its
+// claim has set the lease to zero.
 func (g leaseGrace) covers(c *ClaimRecord) bool { return c != nil && c.Lease > 0 && g.Active() }

@@ -16,11 +16,12 @@ import (
 type claimNeed struct {
 	claimsOn  bool
 	inTxStore bool
-	// callsNothing is true if the handler is [Unclaimed]. keyClaimed is true if the message is
-	// claimed even so, because its key already was.
+	// callsNothing is true if the handler is [Unclaimed].
 	callsNothing bool
-	keyClaimed   bool
-	// unqueued is true for a request or a correction, which no queue retries or dead-letters.
+	// keyClaimed is true if such a message is claimed even so, because its key already has a claim.
+	keyClaimed bool
+	// unqueued is true for a request, and for a message that an operator has corrected. No queue
+	// retries or dead-letters those.
 	unqueued bool
 	calls    knownCalls
 }
@@ -38,7 +39,8 @@ func (n *claimNeed) needed() bool {
 // applies the policy, asks the reconciler and accounts for the recorded steps.
 func (n *claimNeed) inherit() { n.keyClaimed = true }
 
-// missed reports whether an [Unclaimed] message has met an expired claim of its own.
+// missed reports whether an [Unclaimed] message has found an expired claim on its key, and so has
+// to be tried again with a claim.
 func (n *claimNeed) missed(res *result) bool {
 	return res.judgement == ClaimExpired && n.claimsOn && !n.needed()
 }
@@ -94,7 +96,7 @@ func (n *claimNeed) awaiting(res *result) Awaiting {
 	return AwaitingCaller
 }
 
-// knownCalls is what a transaction has learned about the external calls for its key.
+// knownCalls holds the external calls for a key, as far as a transaction has learned of them.
 type knownCalls struct {
 	steps.History
 
@@ -170,9 +172,14 @@ func (u *run) forbidsOnce(ctx context.Context) bool {
 	return u.callsNothing
 }
 
-// leavesUnclaimedFor reports whether a router is about to take a run out of the [Unclaimed] route for which
-// it began. That happens if middleware changes the message's type. u may be nil.
+// leavesUnclaimedFor reports whether a run that began for an [Unclaimed] route is about to enter h,
+// which needs a claim. That happens if middleware changes the message's type. u may be nil.
 func (u *run) leavesUnclaimedFor(h Handler, m Message) bool {
-	return u != nil && u.callsNothing && u.pipeline.claimsOn() &&
-		u.insideUnclaimed.Load() == 0 && !inspect(h, m).unclaimed
+	beganUnclaimed := u != nil && u.callsNothing && u.pipeline.claimsOn()
+	if !beganUnclaimed {
+		return false
+	}
+
+	staysUnclaimed := u.insideUnclaimed.Load() != 0 || inspect(h, m).unclaimed
+	return !staysUnclaimed
 }

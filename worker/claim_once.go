@@ -44,7 +44,7 @@ func exportSteps(recorded []steps.Step) (all []Step) {
 	return all
 }
 
-// history returns what a claim has recorded about its external calls.
+// history returns the external calls that a claim has recorded.
 func (r Record) history() steps.History {
 	h := steps.History{Unaccounted: !r.Claim.OnceOnly}
 	for _, s := range r.Steps {
@@ -74,9 +74,12 @@ func (r Record) PendingStep() string {
 // handler that uses Once must make all its external effects through it. It requires [ClaimConfig];
 // see also [ClaimConfig.OnceOnly].
 //
-// The intent is recorded before fn is called. An error from fn means that nothing happened, unless
-// it is marked [InDoubt], is a timeout or a transport error after connecting, or ctx has ended; see
-// also [NoEffect]. The step is then in doubt, and goes to the [Reconciler] or the [ClaimPolicy].
+// The intent is recorded before fn is called. If the store cannot record it, the call is not made,
+// and the run is repeated whatever the handler does with the error.
+//
+// An error from fn means that nothing happened, unless it is marked [InDoubt], is a timeout or a
+// transport error after connecting, or ctx has ended; see also [NoEffect]. The step is then in
+// doubt, and goes to the [Reconciler] or the [ClaimPolicy].
 //
 // Once returns fn's error unchanged. Return it, wrapped or joined with others, and the retry makes
 // the call again. If the handler goes on and commits, a step in doubt is listed for an operator, and

@@ -30,7 +30,8 @@ func mayHaveArrived(err error) bool {
 	return slices.ContainsFunc(causes(err), mayHaveArrived)
 }
 
-// interruptsCall reports whether err itself, without its causes, ends a call before its whole response.
+// interruptsCall reports whether err itself, without its causes, ends a call before the whole
+// response has arrived.
 //
 //nolint:errorlint // the callers walk the tree, because each joined error is judged separately
 func interruptsCall(err error) bool {

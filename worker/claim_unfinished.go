@@ -10,23 +10,31 @@ import (
 	"github.com/orderworker/orderworker/internal/textfmt"
 )
 
-// A message that makes a call and cannot commit ends as a dead letter. A request or a correction
-// leaves only its claim, so the claim has to say whether an operator is needed. A step's result is
-// opaque: a declined card looks like a charge. So every call without a commit needs an operator,
-// unless the handler has acknowledged it.
-
 // Awaiting says who is expected to continue a claim whose attempt has ended. It selects the claims
 // that operators are shown, and changes nothing for a later attempt. Its values are a stored format.
+//
+// It upholds one rule: every external call is committed, acknowledged by the handler, or listed for
+// an operator. A queue message that makes a call and cannot commit ends as a dead letter, which
+// accounts for the call until it is discarded. A request, or a message that an operator has
+// corrected, leaves only its claim, which is then listed as unfinished.
+//
+// The worker does not look at a step's result, in which a declined card is like a charge. Only the
+// handler can acknowledge its calls; see [AwaitingNothing]. The latest attempt decides. A commit
+// accounts only for the steps that have a result, and the others are listed as in doubt.
 type Awaiting string
 
 const (
 	// AwaitingQueue is for a message, which is redelivered or has a dead letter.
 	AwaitingQueue Awaiting = ""
-	// AwaitingCaller means that a retry can commit, but that no queue ensures one.
+	// AwaitingCaller means that a retry can commit, but that no queue ensures one. It follows an
+	// error that asks for a retry, a crash, or an operator's finding that a step is done. The claim
+	// is listed some minutes after the first such attempt or the last finding, except while a retry
+	// runs; see [ClaimRecord.WaitingSince].
 	AwaitingCaller Awaiting = "caller"
-	// AwaitingOperator means that the attempt has failed finally.
+	// AwaitingOperator means that the attempt has failed finally. The claim is listed at once.
 	AwaitingOperator Awaiting = "operator"
-	// AwaitingClosure means that an operator has discarded the message, and has yet to close its claim.
+	// AwaitingClosure means that an operator has discarded the message, and has yet to close its
+	// claim. It is listed at once.
 	AwaitingClosure Awaiting = "closure"
 	// AwaitingNothing means that the handler has read every step with [OnceResult], and has then
 	// rejected the request without returning effects.
@@ -55,7 +63,7 @@ func (u *run) warnOfRejectedCalls(ctx context.Context, c *Commit) {
 var ErrUncommittedCall = errors.New("worker: an external call for the request is not committed")
 
 // describeCalls tells an operator which calls a request has left uncommitted, and what to do. id is
-// that of its record. It has no quote, which is escaped in a key.
+// that of its record. It is safe between a shell's quotes, because a key's quotes are escaped.
 func describeCalls(calls knownCalls, id string, awaiting Awaiting) string {
 	var done, pending []string
 	for _, s := range calls.Steps {

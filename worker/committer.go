@@ -114,8 +114,9 @@ func (c *Committer) Run(ctx context.Context) {
 
 	c.pipeline.leases.grace.Start()
 
-	// The pacer of requests refuses those that it cannot serve at once. Like a worker's backlog, the
-	// relay has another, so that it gives way to them instead of filling their queue.
+	// A request fails unless its pacer soon has a token for it. The relay has a separate pacer, as
+	// a worker's messages do, so that its backlog gives way to requests and takes none of their
+	// tokens.
 	relay := outboxRelay{
 		outboxes:    c.pipeline.outboxes,
 		pacer:       &pace.Pacer{OnThrottle: c.pipeline.pacer.OnThrottle},
@@ -219,8 +220,9 @@ func (r Request) message() *azservicebus.ReceivedMessage {
 	}
 }
 
-// handlerFor makes h always write an inbox record, and routes to it by the operation, because routed
-// types are recorded and compared. The operation is hashed, since recorded types are truncated.
+// handlerFor wraps h so that it always writes an inbox record, and so that a key that is reused for
+// another operation is a conflict. For that it routes by the operation, because routed types are
+// recorded and compared. The operation is hashed, since recorded types are truncated.
 func (r Request) handlerFor(h Handler) Handler {
 	recorded := Wrap(h, HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
 		effects, err := h.Handle(ctx, m)
@@ -272,7 +274,7 @@ var errNotReadOnly = errors.New("the handler of a read returned documents, chang
 // readOnlyKey marks the context of a read's handler.
 type readOnlyKey struct{}
 
-// readOnly ignores every request that its handler has answered.
+// readOnly keeps its handler's outcome, and then ignores the request, so that nothing is stored.
 type readOnly struct {
 	inner   Handler
 	outcome []byte

@@ -51,7 +51,8 @@ type invalidIDError string
 func (e invalidIDError) Error() string        { return string(e) }
 func (e invalidIDError) Is(target error) bool { return target == ErrInvalidValue }
 
-// rewordKeyRefusal replaces admission's words for an unusable key, which it takes for a MessageId.
+// rewordKeyRefusal replaces admission's description of an unusable key, which speaks of a
+// MessageId.
 func rewordKeyRefusal(res *result) {
 	switch {
 	case res.cause != CauseRefused:
@@ -127,8 +128,10 @@ func finalFailure(res *result, inTxStore bool) *FailedError {
 
 // sqlState returns the code of the statement that has failed in a [TxStore], or "".
 func sqlState(res *result, inTxStore bool) string {
-	// A handler that asks for a retry knows better.
 	failed := res.cause == CauseHandlerError || res.cause == CauseUncertain || res.cause == CauseUnstorable
+
+	// A handler that wraps the error in [Unavailable] has asked for a retry, whatever the code
+	// says.
 	_, declared := errors.AsType[*DependencyError](res.err)
 	if e, ok := errors.AsType[sqlError](res.err); ok && failed && !declared && inTxStore {
 		return e.SQLState()

@@ -63,7 +63,10 @@ func (r *request) passWithRetries(ctx context.Context, g consumer.Gate) {
 
 		cause := t.result.cause
 		locked := cause == CauseInProgress && t.stage.prepared() // see [ErrLocked]
-		again := cause == CauseStateMoved || (cause == CauseUnavailable || locked) && t.mustHold()
+		lostRace := cause == CauseStateMoved
+		resultAtRisk := (cause == CauseUnavailable || locked) && t.mustHold()
+
+		again := lostRace || resultAtRisk
 		if !again || time.Now().After(deadline) || !backoff.Sleep(ctx, pause.Wait(try)) {
 			return
 		}
@@ -109,7 +112,8 @@ func (r *request) read(ctx context.Context, m *azservicebus.ReceivedMessage, h *
 	return res
 }
 
-// conclude returns the response, and its result as it is reported.
+// conclude returns the response, the result for the request's event, and the error for its caller.
+// If the request has failed after an external call, the last two say so.
 func (r *request) conclude() (Response, *result, error) {
 	t, calls := &r.t, r.t.need.calls
 	res := new(t.result)
@@ -202,8 +206,9 @@ func (g requestGate) Queue(ctx context.Context, ready <-chan struct{}) error {
 	}
 }
 
-// sourceSent is the entry of [Commit.Route] that holds the hash of a [sentBody]. It is not a type,
-// but earlier releases skip this entry and preserve it, and they would drop a new member.
+// sourceSent is the entry of [Commit.Route] that holds the hash of a [sentBody]. The hash is kept
+// among the routed types because earlier releases skip an unknown entry there and preserve it. They
+// would drop a new member of the record.
 const sourceSent = "sent"
 
 // A sentBody is the body of an HTTP request as its client sent it. The request's fingerprint also

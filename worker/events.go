@@ -178,7 +178,7 @@ type Event struct {
 	Status int
 	Code   string
 
-	// webhook marks the log line of a webhook, for the alert on refused ones.
+	// webhook marks the log line of a webhook, for the alert on those that are turned away.
 	webhook bool
 	// responseOnly is true if the event describes no result of the committer.
 	responseOnly bool
@@ -194,7 +194,7 @@ type ObserverFunc func(Event)
 // Observe calls f.
 func (f ObserverFunc) Observe(e Event) { f(e) }
 
-// reporting is where a worker or a committer reports what happens.
+// reporting holds the logs, metrics, traces and observers of a [Worker] or a [Committer].
 type reporting struct {
 	observers observers
 	logs      *logObserver

@@ -57,7 +57,7 @@ func validateHandler(h Handler) error {
 	return nil
 }
 
-// An inspection is what lies on a message's way to its handler.
+// An inspection describes the routers and wrappers that a message passes on its way to its handler.
 type inspection struct {
 	path       route
 	reconciler Reconciler // the outermost, or nil
@@ -165,8 +165,9 @@ func formFor[T any](member string, w body.Wildcard) ([]byte, error) {
 		forms = append(forms, literal)
 	}
 
-	// A T that demands its other members accepts no form alone, but may still object to a type.
-	demanding := tryDecode[T](map[string]json.RawMessage{}) != nil
+	// A T whose UnmarshalJSON requires other members fails for every form. Only a type error then
+	// shows that a form is wrong.
+	needsOtherMembers := tryDecode[T](map[string]json.RawMessage{}) != nil
 
 	var field reflect.Type
 	for _, form := range forms {
@@ -175,7 +176,7 @@ func formFor[T any](member string, w body.Wildcard) ([]byte, error) {
 		switch {
 		case mistyped:
 			field = wrongType.Type
-		case err == nil, demanding:
+		case err == nil, needsOtherMembers:
 			return form, nil
 		}
 	}

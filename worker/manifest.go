@@ -20,8 +20,14 @@ var ErrManifestMismatch = errors.New("settings conflict with the consumer manife
 
 // ManifestConfig configures the consumer manifest, a stored record of the settings that decide
 // where a source's inbox records are. A [Worker] creates the manifest once the broker has confirmed
-// the source, and a [Committer] with its first request; a [Pipeline] only reads it. All of them reject
-// conflicting settings. Only a confirmed source reserves its consumer name.
+// the source, and a [Committer] with its first request; a [Pipeline] only reads it. All of them
+// refuse conflicting settings. Only a confirmed source reserves its consumer name, so a worker with
+// a mistyped source leaves no entry.
+//
+// The manifest is one log for all the sources of a store. Each entry is a generation: the settings
+// of one source from then on. A worker reads the whole log when it starts, and then polls for new
+// entries. If its source is new or a freely changeable setting differs, it appends a generation
+// before it receives. That needs only the permissions to read and create.
 type ManifestConfig struct {
 	// Source is the path of the queue or subscription. [New] defaults it to the broker's if
 	// [Config.Program] is set. Without a source there is no manifest.
@@ -54,6 +60,17 @@ type ManifestStore interface {
 }
 
 // A Migration is an intended change of program name, consumer, key source or partition source.
+//
+// It moves no records. Instead, a message that was enqueued before the overlap ends is first looked
+// up under the previous settings, and judged against a record found there, unless a finer key shows
+// that to be another message's. The enqueue time decides, so a backlog or a dead letter is covered
+// however late it is processed. Each such message costs one lookup per overlapping generation, and
+// one under the current settings.
+//
+// A write that a stopped worker sent under the old settings may still arrive, and would not collide
+// with a commit under the new ones. Without claims, redeliveries and the messages of sessions
+// therefore wait until a minute after the change. A sender's copies and repeated requests do not,
+// so wait a minute between stopping the workers and migrating.
 type Migration struct {
 	// Actor and Reason are stored with the new generation. Reason is required.
 	Actor  string
@@ -120,10 +137,12 @@ type manifestView struct {
 	overlaps []overlap
 	programs []string // every name the source's program has had; empty without a manifest
 
-	// embeddedRecords is as in [Commit]. movedRecords is true if a delete may have moved one of
-	// this source's records to where its commits do not collide with it.
+	// embeddedRecords is as in [Commit].
 	embeddedRecords bool
-	movedRecords    bool
+	// movedRecords is true if another source may have deleted a document with one of this source's
+	// records in it. The record then has a document of its own, with which a create does not
+	// collide.
+	movedRecords bool
 	// separated covers the messages that may repeat one whose record is only embedded.
 	separated overlap
 	// receivers holds the sources that consume each destination.
@@ -215,7 +234,7 @@ func (g *manifestGuard) earlierLocations(m *azservicebus.ReceivedMessage) []earl
 			continue
 		}
 
-		// A message that the replaced settings reject was never stored under them.
+		// A message that the replaced settings refuse was never stored under them.
 		key, partition, refusal := o.admitter.Key(m)
 		if refusal == nil {
 			locations = append(locations, earlierLocation{location: location{key, partition}, refinement: o.refinement})

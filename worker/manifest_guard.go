@@ -22,11 +22,12 @@ type manifestGuard struct {
 	store        ManifestStore // nil without a manifest
 	location     string
 	locationKind string // "container" or "store", for logs
-	// cannotConfirm is true for a writer that cannot tell whether the source exists.
+	// cannotConfirm is true for a writer that has no broker to tell it whether the source exists.
 	cannotConfirm bool
 	view          atomic.Pointer[manifestView]
 	conflict      chan error // holds the first mismatch, for watch
-	// firstProposed tells watch that this process has proposed the first generation of a source that sends.
+	// firstProposed tells watch that this process has proposed the first generation of a source
+	// that has destinations.
 	firstProposed chan struct{}
 	changed       atomic.Bool // the handler has returned changes
 
@@ -113,7 +114,7 @@ func (g *manifestGuard) sync(ctx context.Context, write bool, maxAge time.Durati
 	return err
 }
 
-// nextGeneration returns the generation to append, or adopts the log if there is none.
+// nextGeneration returns the generation to append. If there is none, it updates the view from log.
 func (g *manifestGuard) nextGeneration(log manifest.Log, write bool) (*manifest.Generation, error) {
 	next, history := g.proposal(log)
 	if err := checkIdentity(history, next); err != nil {
@@ -132,7 +133,9 @@ func (g *manifestGuard) nextGeneration(log manifest.Log, write bool) (*manifest.
 		}
 		return &next, nil
 	}
-	if g.registered && g.changed.Load() && len(history) > 0 && !history.HasChanges() {
+
+	unrecordedChanges := g.changed.Load() && len(history) > 0 && !history.HasChanges()
+	if g.registered && unrecordedChanges {
 		return new(history.Last().WithChanges()), nil
 	}
 
@@ -199,8 +202,9 @@ func (g *manifestGuard) watch(ctx context.Context, grace leaseGrace) error {
 		case err := <-g.conflict:
 			return err
 		case <-g.firstProposed:
-			// Sources that start together register in any order, and a sender needs its receivers. One
-			// with sessions takes several seconds.
+			// Sources that start together register in any order, and one with sessions takes
+			// several seconds. Poll sooner, to learn which of them receive from this one's
+			// destinations.
 			wait = time.Second
 		case <-time.After(wait):
 			wait = min(2*wait, manifestMaxAge)
@@ -232,7 +236,7 @@ func (g *manifestGuard) report(ctx context.Context) {
 	}
 
 	next, _ := g.proposal(g.log)
-	if g.creatingFirst { // which is also what a wrong container looks like
+	if g.creatingFirst { // a wrong container has no manifest either
 		g.creatingFirst = false
 		g.config.Logger.LogAttrs(ctx, slog.LevelInfo, "created the first consumer manifest for this source",
 			slog.String("queue", next.Source),

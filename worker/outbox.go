@@ -13,6 +13,19 @@ import (
 )
 
 // OutboxConfig configures how [Effects.Messages] are sent. The zero value disables sending.
+//
+//  1. One transaction stores the inbox record, the documents and an outbox with all the messages.
+//  2. The worker frees the handler's slot and sends to all destinations concurrently, in batches
+//     where the messages fit.
+//  3. It deletes the outbox and completes the incoming message, concurrently.
+//
+// An outbox that a crash or an outage leaves behind is sent by the relay, which runs in every
+// replica and searches the store at intervals. One such search is a sweep. Relays share a backlog
+// without knowing each other, so it is not sent oldest first.
+//
+// Each destination has a circuit breaker. While one is down, a replica probes it with one outbox at
+// a time, so [Unsent.Attempts] may stay low. Messages that a destination has accepted are not sent
+// again with the rest of their outbox.
 type OutboxConfig struct {
 	// Sender sends the messages. If it is nil, effects with messages are invalid. See [NewSender].
 	Sender Sender
@@ -59,8 +72,9 @@ type Outbox interface {
 	// the store's clock. It omits those kept only for [Unsent.Replay]. It may return partial
 	// results with an error. A large store may search one part per call.
 	Overdue(ctx context.Context, idle time.Duration, limit int, wanted func(Unsent) bool) ([]Unsent, error)
-	// TakeUp counts an attempt and resets the idle time, which keeps other relays away. It returns
-	// a [StateMovedError] if the outbox was changed or removed since it was read.
+	// TakeUp reserves an outbox for sending: it counts an attempt and resets the idle time, which
+	// keeps other relays away. It returns a [StateMovedError] if the outbox was changed or removed
+	// since it was read.
 	TakeUp(ctx context.Context, u Unsent) (Unsent, error)
 	// Sent records that every message except [Unsent.Left] was sent. If any are left, the outbox
 	// stays (or again becomes) due and keeps [Unsent.LastError]. Sent is idempotent.

@@ -36,14 +36,38 @@ const (
 	// that lists no more than outageListing outboxes.
 	outageSweeps  = 4
 	outageListing = 5000
-	// A relay that meets others before it has sent one in manyRelaysShare of its outboxes is one of many.
-	// That matters from costlyListing outboxes on, whose listing costs about 100 request units.
+	// A relay that meets others before it has sent 1/manyRelaysShare of the listed outboxes is one
+	// of many. That matters from costlyListing outboxes on, whose listing costs about 100 request
+	// units.
 	manyRelaysShare = 6
 	costlyListing   = 500
 )
 
 // An outboxRelay sends the messages that no delivery sent. It does not need the incoming message,
 // which may have expired, been purged, or been completed during a destination outage.
+//
+// # A sweep
+//
+// A sweep lists the unsent outboxes, and collects those that have been idle for SweepAfter into
+// windows of at most [windowOutboxes] or [windowBytes]. It takes each one up, which reserves it by
+// its ETag, and then sends it and marks it as sent. It works on [sendsPerSlot] outboxes per slot at
+// a time.
+//
+// In Cosmos DB the listing costs one query per physical partition, whatever the container's size,
+// if /outbox/unsent/? is indexed. A partition that cannot be read is skipped and reported as
+// [EventSweepFailed]. All relays together send at most one page of the listing per round trip.
+//
+// # Several relays
+//
+// Suppose that relays A and B list the same window. Each begins at a random outbox, and has a
+// stretch to itself until A reaches the outboxes that B has taken up. After [maxLostRaces], A
+// leaves the rest of the window to B and reads on. [outboxSweep.pause] says when it lists them
+// again.
+//
+// # Throttling
+//
+// After a 429, an outbox needs a token of the pacer before it is taken up, as a message does before
+// its run. The listing needs none, and neither does marking an outbox as sent.
 type outboxRelay struct {
 	outboxes    *outboxes
 	pacer       *pace.Pacer
@@ -69,7 +93,7 @@ func (r outboxRelay) sweep(ctx context.Context) *outboxSweep {
 	s := &outboxSweep{relay: r, began: time.Now(), slots: make(chan struct{}, r.concurrency)}
 	s.sends.SetLimit(sendsPerSlot * r.concurrency)
 
-	// The listing needs no tick, because it reads on only as its outboxes are sent. Its 429s must
+	// The listing needs no token, because it reads on only as its outboxes are sent. Its 429s must
 	// not slow the replica: it visits every physical partition, so any hot one would cause them.
 	listing := pace.Urgent(r.pacer.WithTracker(ctx))
 
@@ -153,19 +177,20 @@ func (r outboxRelay) overdue(ctx context.Context, idle time.Duration, wanted fun
 	})
 }
 
-// An outboxSweep is one pass of a relay over the store.
+// An outboxSweep is one search of the store by a relay.
 type outboxSweep struct {
 	relay outboxRelay
 	began time.Time
 	sends errgroup.Group
-	// An outbox holds a slot until it is taken up. There are as many as for messages, so that two
-	// backlogs get equal shares of the ticks.
+	// slots limits the outboxes that wait to be taken up to the number of handler slots, so that a
+	// backlog of outboxes and one of messages get equal shares of the pacer's tokens.
 	slots     chan struct{}
 	remaining outboxBacklog
 	sent      atomic.Int64
-	// paced and skipped are true once an outbox has waited for a tick, or was left to another relay
-	// without a try.
-	paced, skipped atomic.Bool
+	// paced is true once an outbox has waited for a token of the pacer.
+	paced atomic.Bool
+	// skipped is true once an outbox was left to another relay without a try.
+	skipped atomic.Bool
 	// listed counts the outboxes found, and outage is true if a destination of one was down.
 	listed int
 	outage bool
@@ -240,7 +265,7 @@ func (s *outboxSweep) send(ctx context.Context, u Unsent, lost *atomic.Int64) er
 	return nil
 }
 
-// takeUp waits for the pacer's tick, and then takes u up. An outbox that waits is thus still free
+// takeUp waits for the pacer's token, and then takes u up. An outbox that waits is thus still free
 // for other relays, and a stop leaves it as it was.
 func (s *outboxSweep) takeUp(ctx context.Context, u Unsent, lost *atomic.Int64) (taken Unsent, ok bool, err error) {
 	s.slots <- struct{}{}

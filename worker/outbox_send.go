@@ -145,7 +145,9 @@ func (o *outboxes) send(ctx context.Context, u Unsent) error {
 	}
 
 	cause := textfmt.Clip(err.Error(), maxLastError)
-	if len(left) < len(u.Messages) || u.Replayed || (cause != u.LastError && ctx.Err() == nil) {
+	partlySent := len(left) < len(u.Messages)
+	newCause := cause != u.LastError && ctx.Err() == nil
+	if partlySent || u.Replayed || newCause {
 		u.Left = left
 		u.LastError = cause
 		_ = o.markSent(ctx, &u) // at worst, the healthy destinations get one more copy
@@ -202,7 +204,7 @@ func (o *outboxes) markSent(ctx context.Context, sent *Unsent) error {
 		return nil
 	}
 
-	// Waiting for a tick could outlast the call or a stop, and the messages would be sent again.
+	// Waiting for the pacer could outlast the call or a stop, and the messages would be sent again.
 	_, err := callStore(pace.Urgent(context.WithoutCancel(ctx)), o.calls, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, o.store.Sent(ctx, *sent)
 	})
@@ -264,8 +266,8 @@ func (u Unsent) digest() (sum [sha256.Size]byte) {
 	return sum
 }
 
-// A sending sends the outbox of one message after its last pass. The relay sends eventually what it
-// leaves. It belongs to one goroutine.
+// A sending sends the outbox of one message after its last pass. The relay eventually sends any
+// messages that it leaves. It belongs to one goroutine.
 type sending struct {
 	outboxes *outboxes
 
@@ -300,7 +302,7 @@ func (s *sending) firstOutbox(ctx context.Context, c *Commit, replyTo string, re
 		return s.outboxes.toSend(ctx, c, replyTo, res)
 	}
 
-	// The delivery that committed a young outbox is probably still sending it. If that cannot be
+	// The delivery that committed a new outbox is probably still sending it. If that cannot be
 	// confirmed, another copy is better than a missing reply.
 	u := res.replay
 	for wait := headStart / 16; u != nil && u.justCommitted() && wait < headStart; wait *= 2 {

@@ -47,7 +47,7 @@ type undeclaredError string
 
 func (e undeclaredError) Error() string { return string(e) }
 
-// checkMessages rejects, before the commit, messages that could never be sent. Its errors complete
+// checkMessages finds, before the commit, messages that could never be sent. Its errors complete
 // the sentence "The handler returned ...".
 func (c OutboxConfig) checkMessages(messages []Outgoing, replay time.Duration, incoming Message) error {
 	switch {

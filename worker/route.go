@@ -180,12 +180,14 @@ func callRoute(ctx context.Context, h Handler, m Message) (Effects, error) {
 		return Effects{}, errRerouted
 	}
 
-	if !m.Claim.Previous || u == nil || u.lease == nil {
+	earlierAttemptInDoubt := m.Claim.Previous && u != nil && u.lease != nil
+	if !earlierAttemptInDoubt {
 		return h.Handle(ctx, m)
 	}
 
 	if reconciler := inspect(h, m).reconciler; reconciler != nil {
-		// The steps stay pending in the claim, or after a failed commit the handler would resume with null.
+		// After [Done], the steps get their null results only in the commit. If the claim had them
+		// and the commit failed, the next run would resume with those nulls.
 		effects, found, err := consult(ctx, reconciler, m, u.lease.ledger.State().Steps)
 		resume, resumes := errors.AsType[*resumeError](err)
 		if !resumes {

@@ -97,8 +97,11 @@ func cutArgument(text string, depth int) (name, rest string, ok bool) {
 
 // same reports whether t, which has arrived, is evidently the .NET type that known names.
 func (t dotNetType) same(known dotNetType) bool {
-	return t.name == known.name && (t.certain || t.conventional && known.conventional ||
-		known.certain && (t.conventional || t.assembly != "" && t.assembly == known.assembly))
+	bothConventional := t.conventional && known.conventional
+	sameAssembly := t.assembly != "" && t.assembly == known.assembly
+	fitsCertainType := known.certain && (t.conventional || sameAssembly)
+
+	return t.name == known.name && (t.certain || bothConventional || fitsCertainType)
 }
 
 // fromDotNetHeader reports whether a type source has found the types of a .NET framework's header.

@@ -70,7 +70,7 @@ type responseLog struct {
 	closed  bool                            // guarded by mu
 }
 
-// A responseKind is what the responses of one summed line share.
+// A responseKind holds the fields that the responses of one summed line share.
 type responseKind struct {
 	routeStatus
 
@@ -84,7 +84,8 @@ type responseTally struct {
 	reason         string
 }
 
-// count notes the response of e, and reports whether e's own line stands for it.
+// count notes the response of e, and reports whether it gets a line of its own instead of being
+// added to a sum.
 func (l *responseLog) count(e Event) (own bool) {
 	if e.Kind == EventRequestFailed {
 		return true

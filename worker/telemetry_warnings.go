@@ -11,8 +11,8 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/jsonmerge"
 )
 
-// mistakeWarnings reports, once each, handlers that commit but probably not what was intended. They
-// are not refused, because each case also has a correct use.
+// mistakeWarnings reports, once each, handlers that commit, but probably by mistake. It only
+// warns, because each case also has a correct use.
 type mistakeWarnings struct {
 	split    sync.Once
 	types    sync.Map // the set of reflect.Type that have been checked
@@ -78,7 +78,8 @@ func checkFields[T any](ctx context.Context, m Message) {
 }
 
 // escapeWarning reports, once, that a handler works on documents in an escaped partition. That is
-// correct in a dedicated container, but in a shared one it is a twin of the intended partition.
+// correct in a dedicated container. In a shared one, other services use the unescaped value, which
+// is another partition.
 type escapeWarning struct {
 	logger *slog.Logger
 	source admission.PartitionSource

@@ -54,7 +54,7 @@ func (r *checkReport) preview(
 			DocumentID:     result.Commit.DocumentID,
 		}
 
-		// A message with a rejected body still has a key.
+		// A message with a refused body still has a key.
 		if key, _, refusal := admitter.Key(m); refusal == nil {
 			l.Key = key.String()
 		}

@@ -38,7 +38,7 @@ type Program struct {
 	// it from Setup instead.
 	Handler worker.Handler
 	// Types lists the document types that the handler creates, the first document's type first. A
-	// container that cannot hold them is rejected at startup. Types and Changes are only for Cosmos
+	// container that cannot hold them is refused at startup. Types and Changes are only for Cosmos
 	// DB.
 	Types []string
 	// Changes must be true if the handler changes existing documents. It enables separate inbox

@@ -34,7 +34,7 @@ func (s system) console() cli.Console {
 }
 
 // redact removes the secrets of the process's variables and arguments from an error or warning.
-// Parsers, cobra and the SDKs quote what they reject, and any value may be a misplaced secret.
+// Parsers, cobra and the SDKs quote invalid input, and any value may be a misplaced secret.
 func (s system) redact(text string) string { return settings.Redact(text, s.Environ, s.Args) }
 
 // run executes one command line and returns its exit code.

@@ -164,7 +164,7 @@ func (t *telemetry) newLogger(c config, out io.Writer) *slog.Logger {
 
 // reportTelemetryFaults logs OpenTelemetry's own errors, which otherwise go to standard error as
 // plain text. Its handlers are global, so only the process owner sets them. These lines are not
-// exported, or each rejected export would cause another.
+// exported, or each failed export would cause another.
 func reportTelemetryFaults(local *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		local.LogAttrs(context.Background(), slog.LevelWarn, "telemetry export failed",

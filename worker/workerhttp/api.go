@@ -43,7 +43,7 @@ const (
 	defaultTimeout  = 30 * time.Second
 )
 
-// An API holds what a group of routes shares. Committer and Authenticate are required.
+// An API holds the settings of a group of routes. Committer and Authenticate are required.
 type API struct {
 	// Committer commits the requests. In a program it is app.Env's.
 	Committer *worker.Committer

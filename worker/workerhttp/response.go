@@ -44,7 +44,7 @@ type outcome struct {
 // body is encoded as JSON, unless it is nil or a []byte. Each header has the form "Name: value".
 // A committed response must fit in [worker.MaxOutcome] bytes, of which each quote takes two.
 //
-// A status of 400 or above is committed like any other, and makes a refusal final for the key.
+// A status of 400 or above is committed like any other, and is then the final answer for the key.
 // [Reject] leaves the key unused.
 func Respond(effects worker.Effects, status int, body any, header ...string) (worker.Effects, error) {
 	r, err := newResponse(status, body, header)

@@ -1,4 +1,8 @@
 // Package dispatch sends committed messages, with a circuit breaker for each destination.
+//
+// A failed send opens its destination's breaker, unless the broker objects only to one message.
+// Sends to that destination then fail at once, except for one probe after each backoff. The first
+// probe that succeeds closes the breaker.
 package dispatch
 
 import (
@@ -128,7 +132,7 @@ func (d *Dispatcher) sendBatch(ctx context.Context, b Batch) error {
 	case ctx.Err() != nil: // cancellation is no evidence about the destination
 		d.abandonProbe(b.To)
 		return &destinationError{b.To, err}
-	case brokerfault.Of(err).OfMessage(): // one rejected message must not open the breaker
+	case brokerfault.Of(err).OfMessage(): // one bad message must not open the breaker
 		d.report(b.To, nil)
 	default:
 		d.report(b.To, err)

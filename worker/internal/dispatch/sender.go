@@ -181,7 +181,7 @@ func indexRange(first, end int) (indexes []int) {
 }
 
 // send sends messages in as few batches as possible. Messages in a batch share a [batchKey]. A
-// rejected message does not stop the others.
+// message that the broker does not accept does not stop the others.
 func (c *senderConnection) send(ctx context.Context, to string, messages []*azservicebus.AMQPAnnotatedMessage) error {
 	s, err := c.to(to)
 	if err != nil {
@@ -197,7 +197,7 @@ func (c *senderConnection) send(ctx context.Context, to string, messages []*azse
 		case !brokerfault.Of(err).OfMessage() || brokerfault.LinkEnded(err):
 			return &partlySentError{append(failed.left, indexRange(next, len(messages))...), err}
 		case n > 1:
-			limit = 1 // send individually to find the rejected one
+			limit = 1 // send individually to find the bad one
 		default:
 			failed.left = append(failed.left, next)
 			failed.err = err
@@ -239,7 +239,7 @@ func sendBatch(
 	return 1, s.SendAMQPAnnotatedMessage(ctx, messages[0], nil)
 }
 
-// A batchKey is what the messages of a batch have in common. A partitioned entity requires one
+// A batchKey holds the fields that the messages of a batch share. A partitioned entity requires one
 // session and partition key. The client copies the first message's annotations to the envelope, and
 // Service Bus does not document whose schedule then applies.
 type batchKey struct {

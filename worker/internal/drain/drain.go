@@ -1,9 +1,23 @@
 // Package drain tells work how far a graceful stop has come, so that no external call begins that
-// the drain timeout would cut off.
+// the drain timeout would cut off. Such a call would be in doubt, and might need an operator.
 //
-// Claimed work that is still waiting does not begin after the stop. Work that it would be costly to
-// return, such as the next step of a run, may begin until half the timeout has passed. Every call
-// thus has at least the other half. What a claim has yet to store is retried until the timeout.
+// During a drain:
+//
+//   - A message or request that needs a claim and has not begun does not begin; see [Drain.Begun].
+//     The message is abandoned, which costs a delivery except in a session. The request gets 503.
+//   - A waiting message that needs no claim, or is close to its last delivery or its expiry, begins
+//     only in the first half of the timeout; see [Drain.Halfway].
+//   - So does the next Once step of a running handler. Otherwise the next delivery or retry
+//     continues after the completed steps.
+//   - A claim whose commit or release the store does not accept is written again until the timeout,
+//     because only this process knows what its calls did; see [Drain.Retry]. That holds while the
+//     circuit breaker is open, and after the message's lock is lost or the request is answered.
+//
+// Every call thus has at least half the timeout. A step that contains other steps counts as one
+// call, and so does a claimed handler without Once.
+//
+// A worker has one drain, and so has each server that worker.Serve runs. Other requests are not
+// held back: their caller has to wait for them, and Committer.Close retries their claims briefly.
 package drain
 
 import (

@@ -1,5 +1,14 @@
 // Package grace times the period after a store outage in which an expired lease does not show that
-// its holder is gone, because no holder could renew.
+// its holder is gone.
+//
+// Suppose that replica A charges a card, and an outage keeps it from renewing its lease and from
+// storing the result. When the store is back, replica B gets a copy of the message and finds the
+// lease expired. Treating the claim as in doubt would repeat the charge or need an operator,
+// although A is about to store its result. So B waits for as long as its period is active.
+//
+// A process must have seen the outage to wait. An idle worker sees it when it reads the manifest,
+// and shares it with the Committer of its program. A process that has just started cannot know
+// whether there was one, so it begins with a shorter period.
 package grace
 
 import (
@@ -13,9 +22,14 @@ type Period struct {
 	until                   *atomic.Pointer[time.Time]
 }
 
-// New allows for an outage that lasts until the next probe, after which the holder needs a probe or
-// a renewal of its own. After a start it allows for two renewals. That delays no recovery from a
-// crash at that moment, whose leases last at least as long.
+// New returns a period that has not begun. probeInterval is the longest time between two probes of
+// an open circuit breaker.
+//
+// The outage may go on for one probeInterval after it was last seen. The holder then needs up to
+// another to notice the recovery, or a lease to renew, whichever is longer.
+//
+// After a start, the period allows for two renewals. That delays no recovery from a crash of the
+// previous process, whose leases last at least as long.
 func New(probeInterval, lease time.Duration) *Period {
 	return &Period{
 		afterOutage: probeInterval + max(probeInterval, lease),

@@ -157,8 +157,9 @@ func mayHaveMoved(loaded, saved []*element, number string) bool {
 	})
 }
 
-// tookOver is the narrower test for a label that usually identifies. It reports whether an element
-// has taken the whole content of one that was removed or has done the same.
+// tookOver is a narrower test than [mayHaveMoved], for a first field that is usually an identifier.
+// It reports whether an element has taken the whole content of another, which was either removed or
+// has in turn taken the content of a third.
 func tookOver(loaded, saved []*element, label string, isName bool) bool {
 	namesakes := groupBy(loaded, (*element).words, label)
 	loaded = changed(filter(loaded, isUnknown), label)

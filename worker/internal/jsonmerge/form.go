@@ -17,7 +17,7 @@ func mustBe(t reflect.Type, form string) string {
 	return fmt.Sprintf("must be %v (%s)", t, form)
 }
 
-// formOf describes the JSON that t accepts. err is why it rejected a value, or nil.
+// formOf describes the JSON that t accepts. err is why a value did not decode, or nil.
 func formOf(t reflect.Type, err error) string {
 	badTime, isTime := errors.AsType[*time.ParseError](err)
 

@@ -99,7 +99,7 @@ func (s schema) loadedReferences(document reflect.Value) []reference {
 }
 
 // checkHidden fails if a move that the merge could not see involves undeclared members, of the
-// moved pointer or of the one that it displaced. Content serves only to reject a move, never to
+// moved pointer or of the one that it displaced. Content serves only to fail a move, never to
 // match one.
 func (m merger) checkHidden(s *Source, saved []reference) error {
 	byPointer, byLocation := map[any]reference{}, map[location]any{}

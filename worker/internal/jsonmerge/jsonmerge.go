@@ -9,6 +9,23 @@
 // with its content or first field (match.go). A match that could be mistaken for another is undone
 // (doubt.go), and the merge fails if that would lose undeclared members (copy.go).
 //
+// # Why a match can be in doubt
+//
+// The merge sees no edits, only the value before and after them, so swapping equal values is no
+// edit. A doubt matters only if the candidates have different undeclared members, and a member that
+// is null does not count.
+//
+// A first field can mislead. Suppose that line 1 is a television and line 2 a cable, and the
+// handler removes the television and renumbers the cable as 1. Matching by number would give the
+// cable the television's undeclared price. Matching by name would be a guess too, because the
+// handler may have renamed line 1 and dropped line 2. So the other fields can only undo a match by
+// position, and never make another.
+//
+// Renumbered labels that are not a sequence are noticed only after a removal, and only if the
+// declared fields tell the lines apart. A [Mark] avoids all these guesses.
+//
+// # Decoding errors
+//
 // [Unmarshal] and [Decode] also find the field that keeps a text from being decoded.
 package jsonmerge
 

@@ -59,7 +59,7 @@ func explain(text []byte, t reflect.Type, cause error) error {
 	return &decodeError{problem, cause}
 }
 
-// A mismatch is a JSON value that its Go type rejects.
+// A mismatch is a JSON value that does not decode into its Go type.
 type mismatch struct {
 	steps []string // the path, innermost first
 	rule  string
@@ -168,7 +168,7 @@ func (s search) entry(n *node, t reflect.Type) *mismatch {
 }
 
 // insideUnmarshaler returns the mismatch that made an UnmarshalJSON method fail, or nil. Most such
-// methods decode their own fields, but a field is only blamed if it gives the same error.
+// methods decode their own fields, but a field is only reported if it gives the same error.
 func (s search) insideUnmarshaler(n *node, t reflect.Type, cause error) *mismatch {
 	if found := s.guess(n, t); found != nil && sameFailure(cause, found.err) {
 		return found

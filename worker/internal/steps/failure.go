@@ -10,7 +10,7 @@ import (
 // A step that begins after another has failed may be its fallback, as when a second provider charges
 // the card. A later run must then not call the first provider, so [Ledger.Begin] withholds every new
 // step until the run has reached the fallback. A handler that needs both calls says so by returning
-// the failed step's error.
+// the failed step's error, which frees that step: the later ones no longer count as its fallbacks.
 
 // A failure is an error that a step has returned to the handler.
 type failure struct {
@@ -20,7 +20,8 @@ type failure struct {
 	after map[string]bool
 }
 
-// withheld reports whether the ledger has refused the call, as it will in every later run.
+// withheld reports whether the ledger has kept the call from being made, as it will in every later
+// run.
 func (f failure) withheld() bool { return errors.Is(f.err, ErrReplaced) || errors.Is(f.err, ErrFull) }
 
 // causes reports whether the handler's error passes the failure on. Only the error of a withheld
@@ -55,8 +56,8 @@ func (l *Ledger) Retry(err error) (freed bool) {
 	return freed
 }
 
-// Withheld returns the error of the first step that the run was refused, or nil. alone is true if no
-// call has failed, which could also explain a failure of the run.
+// Withheld returns the error of the first step that was withheld from the run, or nil. alone is
+// true if no call has failed, so that nothing else could explain a failure of the run.
 func (l *Ledger) Withheld() (alone bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,8 +88,11 @@ func (l *Ledger) FreeFailed() (freed bool) {
 }
 
 // free records that the steps which the run has reached after f are not its fallbacks, and reports
-// whether that is news. A step in doubt may still be one: a handler whose two providers have both
-// failed returns both errors, but would not have if it knew that the second has charged the card.
+// whether any was marked as one.
+//
+// A step in doubt stays marked. Suppose that provider 1 declines, and provider 2 charges the card
+// but its response is lost. The handler returns both errors, yet calling provider 1 again could
+// charge twice.
 func (l *Ledger) free(f failure) (freed bool) {
 	for i, s := range l.history.Steps {
 		if s.Fallback && !s.Pending() && l.known[s.Name] && !f.after[s.Name] {

@@ -1,5 +1,9 @@
 // Package steps keeps the ledger of a claim: which external calls were made for a message, and
 // whether one of them is in doubt. It does no I/O.
+//
+// A step is one call of worker.Once. Its intent is stored before the call and its result
+// afterwards. In between it is pending, and a step that an attempt leaves pending is in doubt: the
+// call may or may not have taken effect.
 package steps
 
 import (
@@ -38,7 +42,7 @@ type Step struct {
 // Pending reports whether the step has no result.
 func (s Step) Pending() bool { return s.Result == nil }
 
-// A History is what a claim inherits from earlier attempts.
+// A History holds the external calls of a claim's earlier attempts.
 type History struct {
 	Steps []Step
 	// Unaccounted is true if an earlier attempt may have had an effect that no result records.
@@ -124,6 +128,7 @@ func (l *Ledger) Begin(name, within string) ([]byte, error) {
 	l.known[name] = true
 	delete(l.failed, name)
 
+	// A fallback of an earlier run may stand in for this step; see failure.go.
 	unreached := func(s Step) bool { return s.Fallback && s.Within == within && !l.known[s.Name] }
 	h := &l.history
 	switch i := h.index(name); {
@@ -275,8 +280,8 @@ func (l *Ledger) Supplied(name string) bool {
 	return i >= 0 && l.history.Steps[i].Supplied
 }
 
-// MarkUndecodable records that the run cannot use a step's result, and so has skipped it after all. If the
-// result was supplied, the step is in doubt again, so that a mistyped result can be corrected.
+// MarkUndecodable records that the run cannot use a step's result, and so has skipped it after all.
+// If the result was supplied, the step is in doubt again, so that a mistyped one can be corrected.
 func (l *Ledger) MarkUndecodable(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

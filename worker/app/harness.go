@@ -62,13 +62,26 @@ func (c config) requestObserver(env *Env) worker.Observer {
 }
 
 // harnessWarnings is a log handler that passes on the warnings that name a fix.
-type harnessWarnings func(text string)
+type harnessWarnings struct {
+	warn func(text string)
+	// attrs holds the fix and the detail of a logger that was derived with them.
+	attrs []slog.Attr
+}
 
 func (harnessWarnings) Enabled(_ context.Context, l slog.Level) bool { return l == slog.LevelWarn }
-func (h harnessWarnings) WithAttrs([]slog.Attr) slog.Handler         { return h }
 func (h harnessWarnings) WithGroup(string) slog.Handler              { return h }
 
+func (h harnessWarnings) WithAttrs(attrs []slog.Attr) slog.Handler {
+	h.attrs = slices.DeleteFunc(slices.Concat(h.attrs, attrs), func(a slog.Attr) bool {
+		return a.Key != "fix" && a.Key != "detail"
+	})
+	return h
+}
+
 func (h harnessWarnings) Handle(_ context.Context, r slog.Record) error {
+	r = r.Clone()
+	r.AddAttrs(h.attrs...)
+
 	text, fix := r.Message, ""
 	for a := range r.Attrs {
 		switch a.Key {
@@ -82,7 +95,7 @@ func (h harnessWarnings) Handle(_ context.Context, r slog.Record) error {
 	}
 
 	if fix != "" {
-		h(text + ". " + fix)
+		h.warn(text + ". " + fix)
 	}
 	return nil
 }

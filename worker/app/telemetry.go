@@ -157,7 +157,7 @@ func (t *telemetry) newLogger(c config, out io.Writer) *slog.Logger {
 		others = append(others, otelslog.NewHandler(c.program.Name, otelslog.WithLoggerProvider(t.logs)))
 	}
 	if c.harness != nil && c.harness.Warn != nil {
-		others = append(others, harnessWarnings(c.harness.Warn))
+		others = append(others, harnessWarnings{warn: c.harness.Warn})
 	}
 	return c.logger(out, others...)
 }

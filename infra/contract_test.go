@@ -75,7 +75,7 @@ var (
 
 	postgresSnapshots = []string{"postgres", "postgres-production", "postgres-app"}
 
-	// The example's own tests compare the last two with its program.
+	// The tests in ordering_test.go compare the last two with the example's program.
 	allSnapshots = slices.Concat(mainSnapshots, workerSnapshots, postgresSnapshots,
 		[]string{"existing", "ordering", "ordering-worker"})
 )

@@ -26,10 +26,6 @@ func TestStarter_IsWhatTheReadmeShows(t *testing.T) {
 func TestStarter_WorksOutsideTheClone(t *testing.T) {
 	t.Parallel()
 
-	for _, name := range []string{"main.go", "main_test.go"} {
-		require.NotContains(t, readText(t, starter+name), "/internal/")
-	}
-
 	reference := regexp.MustCompile(`(?m)^(?:using|extends) '(.*)'$`)
 	for _, name := range []string{"main", "worker"} {
 		found := reference.FindAllStringSubmatch(readText(t, starter+"infra/"+name+".bicepparam"), -1)

@@ -1,4 +1,6 @@
 // Command billing turns orders into invoices in PostgreSQL, and announces each one.
+//
+// In a copy, import package db from your own module, so that changes to query.sql take effect.
 package main
 
 //go:generate go run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1 generate

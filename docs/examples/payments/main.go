@@ -1,5 +1,4 @@
-// Command shop-payments stores each payment and its two ledger entries in one transaction. Copy
-// this directory to start a new program.
+// Command shop-payments stores each payment and its two ledger entries in one transaction.
 package main
 
 import (

@@ -2,12 +2,10 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/testenv/fault"
@@ -20,14 +18,6 @@ import (
 func countingProgram() (p app.Program, calls *atomic.Int64) {
 	calls = new(atomic.Int64)
 	return program(func(context.Context, string) error { calls.Add(1); return nil }), calls
-}
-
-func send(env *apptest.Env, id, kind string) {
-	env.SendMessages(&azservicebus.Message{
-		MessageID:             &id,
-		Body:                  fmt.Appendf(nil, `{"id":%q}`, id),
-		ApplicationProperties: map[string]any{"type": kind},
-	})
 }
 
 func message(id, kind string) apptest.Message {

@@ -1,9 +1,8 @@
-package main
+package infra_test
 
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -16,10 +15,26 @@ import (
 	"github.com/orderworker/orderworker/internal/fixture/deployed"
 )
 
-// These tests compare the program with the snapshots of infra/*.bicepparam. After changing those
-// files, run scripts/infra-check.sh update.
+// These tests compare the ordering example's source with the snapshots of its parameter files. After
+// changing those files, run scripts/infra-check.sh update.
 
-type variable struct{ Name, Value, SecretRef string }
+// inOrdering returns the first group of each match in the example's source.
+func inOrdering(t *testing.T, pattern string) (found []string) {
+	t.Helper()
+	files, err := filepath.Glob("../docs/examples/ordering/*.go")
+	require.NoError(t, err)
+
+	for _, file := range files {
+		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(read(t, file), -1) {
+			found = append(found, m[1])
+		}
+	}
+
+	require.NotEmpty(t, found, "the example has no match for %s", pattern)
+	return found
+}
+
+type appVariable struct{ Name, Value, SecretRef string }
 
 type deployedApp struct {
 	Configuration struct {
@@ -30,28 +45,32 @@ type deployedApp struct {
 		// Secrets is an expression, because a snapshot hides their values.
 		Secrets json.RawMessage
 	}
-	Template struct{ Containers []struct{ Env []variable } }
+	Template struct{ Containers []struct{ Env []appVariable } }
 }
 
-func readApp(t *testing.T) (a deployedApp, variables map[string]variable) {
+func orderingApp(t *testing.T) (a deployedApp, variables map[string]appVariable) {
 	require.NoError(t, json.Unmarshal(deployed.Resources(t, "ordering-worker", "/containerApps")[0].Properties, &a))
 
-	variables = map[string]variable{}
+	variables = map[string]appVariable{}
 	for _, v := range a.Template.Containers[0].Env {
 		variables[v.Name] = v
 	}
 	return a, variables
 }
 
-func TestDeployment_HasEveryDestination(t *testing.T) {
+func TestOrdering_HasEveryDestination(t *testing.T) {
 	const sender = "69a216fc-b8fb-44d8-bc22-1f3c2cd27a39"
 
-	_, variables := readApp(t)
-	require.ElementsMatch(t, program.Destinations, strings.Split(variables["WORKER_DESTINATIONS"].Value, ","))
+	var destinations []string
+	list := inOrdering(t, `Destinations: +\[\]string\{(.+)\}`)[0]
+	require.NoError(t, json.Unmarshal([]byte("["+list+"]"), &destinations))
+
+	_, variables := orderingApp(t)
+	require.ElementsMatch(t, destinations, strings.Split(variables["WORKER_DESTINATIONS"].Value, ","))
 
 	queues := deployed.Resources(t, "ordering", "/queues")
 	roles := deployed.Resources(t, "ordering", "Microsoft.Authorization/roleAssignments")
-	for _, name := range program.Destinations {
+	for _, name := range destinations {
 		i := slices.IndexFunc(queues, func(q deployed.Resource) bool { return path.Base(q.Name) == name })
 		require.NotEqual(t, -1, i, "the queue %s is not created", name)
 
@@ -64,28 +83,17 @@ func TestDeployment_HasEveryDestination(t *testing.T) {
 }
 
 // A destination that the app does not read would collect its charges and timeouts without an error.
-func TestDeployment_ReadsOwnMessages(t *testing.T) {
-	_, variables := readApp(t)
-	require.Equal(t, later("Timeout", ref{}).To, variables["SERVICEBUS_QUEUE"].Value)
+func TestOrdering_ReadsOwnMessages(t *testing.T) {
+	_, variables := orderingApp(t)
+	for _, to := range inOrdering(t, `JSONMessage\("(.+?)"`) {
+		require.Equal(t, to, variables["SERVICEBUS_QUEUE"].Value)
+	}
 }
 
-func TestDeployment_SetsEveryVariable(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	require.NoError(t, err)
-
-	var read []string
-	for _, file := range files {
-		source, err := os.ReadFile(file)
-		require.NoError(t, err)
-		for _, m := range regexp.MustCompile(`env\.Getenv\("(\w+)"\)`).FindAllSubmatch(source, -1) {
-			read = append(read, string(m[1]))
-		}
-	}
-	require.NotEmpty(t, read)
-
-	a, variables := readApp(t)
-	require.Equal(t, program.Name, variables["OTEL_SERVICE_NAME"].Value)
-	for _, name := range read {
+func TestOrdering_SetsEveryVariable(t *testing.T) {
+	a, variables := orderingApp(t)
+	require.Equal(t, inOrdering(t, `app\.Program\{\s+Name: +"(.+?)"`)[0], variables["OTEL_SERVICE_NAME"].Value)
+	for _, name := range inOrdering(t, `env\.Getenv\("(\w+)"\)`) {
 		require.Contains(t, variables, name)
 		if strings.HasSuffix(name, "_TOKEN") || strings.HasSuffix(name, "_SECRET") {
 			require.NotEmpty(t, variables[name].SecretRef, "%s is not a secret", name)
@@ -94,8 +102,8 @@ func TestDeployment_SetsEveryVariable(t *testing.T) {
 	}
 }
 
-func TestDeployment_ExposesRoutes(t *testing.T) {
-	a, variables := readApp(t)
+func TestOrdering_ExposesRoutes(t *testing.T) {
+	a, variables := orderingApp(t)
 
 	require.True(t, a.Configuration.Ingress.External, "the provider calls the webhook")
 	require.Equal(t, fmt.Sprint(":", a.Configuration.Ingress.TargetPort), variables["WORKER_HTTP_ADDRESS"].Value)

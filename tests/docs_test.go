@@ -38,16 +38,12 @@ func TestDocs_SnippetsComeFromExamples(t *testing.T) {
 	t.Parallel()
 
 	var code strings.Builder
-	programs, err := filepath.Glob(filepath.FromSlash("docs/examples/*/*.go"))
-	require.NoError(t, err)
-	examples, err := filepath.Glob(filepath.FromSlash("worker/example_*_test.go"))
-	require.NoError(t, err)
-
-	for _, p := range append(programs, examples...) {
-		text, err := os.ReadFile(p)
-		require.NoError(t, err)
-		code.Write(text)
-	}
+	eachFile(t, []string{".go"}, func(path string, text []byte) {
+		name := filepath.Base(path)
+		if exampleOf(path) != "" || strings.HasPrefix(name, "example_") && strings.HasSuffix(name, "_test.go") {
+			code.Write(text)
+		}
+	})
 
 	pages, err := filepath.Glob(filepath.FromSlash("docs/*/*.md"))
 	require.NoError(t, err)
@@ -55,7 +51,7 @@ func TestDocs_SnippetsComeFromExamples(t *testing.T) {
 	for _, page := range pages {
 		for _, snippet := range goSnippets(t, page) {
 			found++
-			require.Contains(t, code.String(), snippet, page)
+			require.True(t, strings.Contains(code.String(), snippet), "%s: no example contains\n%s", page, snippet)
 		}
 	}
 

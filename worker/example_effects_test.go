@@ -87,10 +87,11 @@ func ExampleRoute() {
 		return worker.Create(worker.Document{Type: "order", Content: m.Body}), nil
 	}
 
-	process := inMemoryWorker(worker.Config{}, worker.Route(worker.BySubject, map[string]worker.Handler{
+	router := worker.Route(worker.BySubject, map[string]worker.Handler{
 		"OrderPlaced": worker.HandlerFunc(placed),
-	}, worker.IgnoreUnknown))
+	}, worker.IgnoreUnknown)
 
+	process := inMemoryWorker(worker.Config{}, router)
 	fmt.Println(process("1042", "OrderPlaced", `{"amount":40}`).Cause)
 	fmt.Println(process("1043", "OrderViewed", `{}`).Cause)
 	// Output:
@@ -128,11 +129,26 @@ func ExampleEffects_SetVersion() {
 	// stale
 }
 
+// Each message has an article's complete state, so storing it twice is harmless. Keys are not
+// compared, and the last message wins.
+func ExampleEffects_WithoutRecord() {
+	priced := func(_ context.Context, m worker.Message) (worker.Effects, error) {
+		return worker.Apply(worker.Upsert("tea", m.Body)).WithoutRecord(), nil
+	}
+
+	process := inMemoryWorker(worker.Config{}, worker.HandlerFunc(priced))
+	fmt.Println(process("price-of-tea", "Priced", `{"cents":100}`).Cause)
+	fmt.Println(process("price-of-tea", "Priced", `{"cents":120}`).Cause)
+	// Output:
+	// committed
+	// committed
+}
+
 func ExampleUnavailable() {
-	register := func(context.Context) error { return errors.New("connection refused") }
+	register := func(context.Context, string) error { return errors.New("connection refused") }
 
 	ship := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
-		if err := register(ctx); err != nil {
+		if err := register(ctx, m.ScopedIdempotencyKey("register")); err != nil {
 			return worker.Effects{}, worker.Unavailable("carrier", err) // wait for the recovery
 		}
 		return worker.Create(worker.Document{Type: "shipment", Content: m.Body}), nil

@@ -4,33 +4,68 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-// errBusy is a provider's answer that it has not charged the card, such as a status of 429.
+// errBusy is a provider's answer that rules out a charge, such as a status of 429.
 var errBusy = errors.New("the provider is busy")
 
-func chargeAt(_ context.Context, provider string) (id string, err error) {
-	if provider == "first" {
+// chargeAt stands in for two providers. The first is busy for order 1, and times out for order 2.
+func chargeAt(_ context.Context, provider, order string) (id string, err error) {
+	fmt.Println("calling the", provider, "provider for order", order)
+
+	switch {
+	case provider == "second":
+		return "ch_1", nil
+	case order == "1":
 		return "", errBusy
 	}
-	return "ch_1 at " + provider, nil
+	return "", context.DeadlineExceeded
 }
 
-// One step tries both providers, so a later run gets the charge of whichever has made it. Any other
-// error of the first ends the step, because after a timeout the card may be charged.
+// To fall back to a second provider, try both in one step, because two steps can charge twice. Go on
+// only after an answer that rules out a charge. After a timeout the first provider may have the
+// money, so the step returns that error and is in doubt.
+//
+// Set Intervene, or add a Reconciler that asks both providers. TakeOver repeats a step in doubt, and
+// the repeat may charge at the other provider.
 func ExampleOnce_fallback() {
-	ctx, m := context.Background(), worker.Message{}
-
-	charge, err := worker.Once(ctx, m, "charge", func(ctx context.Context) (string, error) {
-		id, err := chargeAt(ctx, "first")
-		if errors.Is(err, errBusy) {
-			return chargeAt(ctx, "second")
+	pay := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		charge, err := worker.Once(ctx, m, "charge", func(ctx context.Context) (string, error) {
+			id, err := chargeAt(ctx, "first", m.MessageID)
+			if errors.Is(err, errBusy) {
+				return chargeAt(ctx, "second", m.MessageID)
+			}
+			return id, err
+		})
+		if err != nil {
+			return worker.Effects{}, err
 		}
-		return id, err
-	})
 
-	fmt.Println(charge, err)
-	// Output: ch_1 at second <nil>
+		return worker.Create(worker.Document{Type: "payment", Content: fmt.Appendf(nil, `{"charge":%q}`, charge)}), nil
+	}
+
+	// A pipeline processes messages as a worker does, without a queue.
+	claim := worker.ClaimConfig{Lease: time.Minute, OnceOnly: true, OnExpired: worker.Intervene}
+	pipeline, err := worker.NewPipeline(worker.Config{Claim: claim}, storetest.NewMem(), worker.HandlerFunc(pay))
+	if err != nil {
+		panic(err)
+	}
+
+	for _, order := range []string{"1", "2"} {
+		message := &azservicebus.ReceivedMessage{MessageID: order, Body: []byte(`{}`), DeliveryCount: 1}
+		pipeline.Process(context.Background(), message)
+		fmt.Println("a repeat is", pipeline.Process(context.Background(), message).Judgement)
+	}
+	// Output:
+	// calling the first provider for order 1
+	// calling the second provider for order 1
+	// a repeat is duplicate
+	// calling the first provider for order 2
+	// a repeat is claim_expired
 }

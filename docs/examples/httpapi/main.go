@@ -1,5 +1,9 @@
 // Command httpapi accepts orders over HTTP, once per Idempotency-Key, and sends a stock reservation
-// for each. It consumes no queue.
+// for each. It consumes no queue. It reads the worker's connection variables, and sends to a queue
+// named stock:
+//
+//	API_CLIENTS=web:secret go run .
+//	curl -u web:secret -H 'Idempotency-Key: "k1"' -d '{"sku":"chair","quantity":4}' http://127.0.0.1:8090/orders
 package main
 
 import (

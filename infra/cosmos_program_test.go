@@ -100,7 +100,7 @@ func TestRoles_PermitARequestThatSends(t *testing.T) {
 		http.StatusCreated, nil)
 	require.NoError(t, err)
 
-	p := program.Program{Name: "api", Types: []string{"order"}, Destinations: []string{"events"}}
+	p := program.Program{Name: "api", Changes: true, Destinations: []string{"events"}}
 	p.Setup = func(_ context.Context, env *program.Env) (worker.Handler, error) {
 		api := workerhttp.API{Committer: env.Committer, Authenticate: workerhttp.BearerToken("web", "token")}
 		env.Handle("POST /orders", api.Commit(returning(effects)))

@@ -67,5 +67,5 @@ func ExampleOnce_fallback() {
 	// calling the second provider for order 1
 	// a repeat is duplicate
 	// calling the first provider for order 2
-	// a repeat is claim_expired
+	// a repeat is claim expired
 }

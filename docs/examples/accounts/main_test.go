@@ -10,10 +10,49 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
+
+func debitOf(id string, amount int) apptest.Message {
+	return apptest.Message{
+		ID:         id,
+		Body:       fmt.Sprintf(`{"amount":%d}`, amount),
+		Properties: map[string]any{"accountId": "acc-1"},
+	}
+}
+
+func TestDebit_KeepsWithinTheBalance(t *testing.T) {
+	t.Parallel()
+
+	apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+		s.WhenMessage(debitOf("early", 30)).ThenDeadLettered("UnknownAccount")
+
+		s.Given(`{"id":"acc-1","pk":"acc-1","owner":"acme","balance":100}`)
+		s.WhenMessage(debitOf("rent", 70)).ThenCommitted()
+		s.WhenMessage(debitOf("rent", 70)).ThenDuplicate()
+		s.WhenMessage(debitOf("gift", 40)).ThenDeadLettered("InsufficientFunds")
+		s.WhenMessage(debitOf("negative", -5)).ThenDeadLettered("InvalidDebit")
+
+		s.ThenDocument("acc-1", `{"owner":"acme","balance":30,"debits":1}`)
+	})
+}
+
+func TestDebit_IsNotRepeatedAfterALostLock(t *testing.T) {
+	t.Parallel()
+
+	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+		s.Given(`{"id":"acc-1","pk":"acc-1","balance":100}`)
+		s.Services.Faults.Add(fault.On(history.Complete).Before(fault.Reject("com.microsoft:message-lock-lost")))
+		s.WhenMessage(debitOf("rent", 30)).ThenCommitted()
+
+		deliveries := s.Services.History.Count(func(e history.Event) bool { return e.Op == history.Lock })
+		require.Equal(t, 2, deliveries)
+		s.ThenDocument("acc-1", `{"balance":70,"debits":1}`)
+	})
+}
 
 // send sends the given number of debits for one account.
 func send(env *apptest.Env, prefix string, debits int, amount int64) {

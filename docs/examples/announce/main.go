@@ -11,17 +11,15 @@ import (
 	"github.com/orderworker/orderworker/worker/app"
 )
 
-func main() { app.Main(program()) }
-
-func program() app.Program {
-	return app.Program{
-		Name:         "announce",
-		Summary:      "Store orders, announce them and reserve stock",
-		Handler:      worker.Typed(accept),
-		Types:        []string{"order"},
-		Destinations: []string{"order-events", "stock"},
-	}
+var program = app.Program{
+	Name:         "announce",
+	Summary:      "Store orders, announce them and reserve stock",
+	Handler:      worker.Typed(accept),
+	Types:        []string{"order"},
+	Destinations: []string{"order-events", "stock"},
 }
+
+func main() { app.Main(program) }
 
 // order holds the fields that this program reads.
 type order struct {

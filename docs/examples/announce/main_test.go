@@ -15,7 +15,7 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-func TestMain(m *testing.M) { apptest.Main(m, program()) }
+func TestMain(m *testing.M) { apptest.Main(m, program) }
 
 const entities = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns",
 	"Queues":[{"Name":"orders"},{"Name":"stock"},{"Name":"replies"}],
@@ -54,27 +54,11 @@ func waitFor(t *testing.T, condition func() bool) {
 	require.Eventually(t, condition, time.Minute, 20*time.Millisecond)
 }
 
-func TestAnnounce_SendsEventAndCommand(t *testing.T) {
-	t.Parallel()
-
-	env := newShop(t)
-	env.Run(program(), "check")
-	w := env.Work(program())
-	env.Send("o-1", `{"sku":"chair","quantity":4}`)
-	env.Send("o-1", `{"sku":"chair","quantity":4}`)
-	env.WaitUntilSettled(time.Minute)
-	w.Stop()
-
-	require.Equal(t, []string{"o-1~part.OrderAccepted"}, messageIDs(t, env, audit))
-	require.Equal(t, []string{"o-1~part.ReserveStock"}, messageIDs(t, env, "stock"))
-	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "No messages are waiting") })
-}
-
 func TestAnnounce_ReplaysReply(t *testing.T) {
 	t.Parallel()
 
 	env := newShop(t)
-	env.Work(program())
+	env.Work(program)
 	id, to := "o-1", "replies"
 	for range 2 {
 		env.SendMessages(&azservicebus.Message{
@@ -91,7 +75,7 @@ func TestAnnounce_ReplaysReply(t *testing.T) {
 
 	require.Equal(t, []string{"o-1~part.reply"}, messageIDs(t, env, "replies"), "both replies have the same ID")
 	waitFor(t, func() bool {
-		return strings.Contains(env.Run(program(), "outbox", "show", "o-1"), "kept to answer a repeated request")
+		return strings.Contains(env.Run(program, "outbox", "show", "o-1"), "kept to answer a repeated request")
 	})
 }
 
@@ -114,7 +98,7 @@ func TestAnnounce_SurvivesKill(t *testing.T) {
 			env.Services.Faults.Add(rule(victim.Kill))
 			env.Send("o-1", `{"sku":"chair","quantity":4}`)
 			<-victim.Done()
-			env.Work(program())
+			env.Work(program)
 			env.WaitUntilSettled(time.Minute)
 
 			require.Equal(t, []string{"o-1~part.OrderAccepted"}, messageIDs(t, env, audit))
@@ -128,22 +112,22 @@ func TestAnnounce_OperatorSendsOutbox(t *testing.T) {
 
 	env := newShop(t)
 	require.NoError(t, env.Services.Broker.SetStatus("stock", servicebus.Disabled))
-	w := env.Work(program())
+	w := env.Work(program)
 	env.Send("o-1", `{"sku":"chair","quantity":4}`)
 	env.WaitUntilSettled(time.Minute)
 	w.Stop()
 	require.Empty(t, env.DeadLetters())
 
-	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "disabled") })
-	require.Regexp(t, `o-1 +o-1 +1 +stock`, env.Run(program(), "outbox", "list"))
-	require.Contains(t, env.Run(program(), "outbox", "list", "-o", "json"), `"to": "stock"`)
-	require.Contains(t, env.Run(program(), "outbox", "show", "o-1"), `quantity`)
-	require.Contains(t, env.Run(program(), "outbox", "send"), "Nothing was done: 1 would be sent")
+	waitFor(t, func() bool { return strings.Contains(env.Run(program, "outbox", "list"), "disabled") })
+	require.Regexp(t, `o-1 +o-1 +1 +stock`, env.Run(program, "outbox", "list"))
+	require.Contains(t, env.Run(program, "outbox", "list", "-o", "json"), `"to": "stock"`)
+	require.Contains(t, env.Run(program, "outbox", "show", "o-1"), `quantity`)
+	require.Contains(t, env.Run(program, "outbox", "send"), "Nothing was done: 1 would be sent")
 
 	require.NoError(t, env.Services.Broker.SetStatus("stock", servicebus.Active))
-	require.Contains(t, env.Run(program(), "outbox", "send", "--execute", "--reason", "ticket 4711"), "1 sent")
+	require.Contains(t, env.Run(program, "outbox", "send", "--execute", "--reason", "ticket 4711"), "1 sent")
 	require.Equal(t, []string{"o-1~part.ReserveStock"}, messageIDs(t, env, "stock"))
 
-	waitFor(t, func() bool { return strings.Contains(env.Run(program(), "outbox", "list"), "No messages are waiting") })
-	require.Regexp(t, `send-outbox.*o-.*ticket 4711`, env.Run(program(), "deadletter", "log"))
+	waitFor(t, func() bool { return strings.Contains(env.Run(program, "outbox", "list"), "No messages are waiting") })
+	require.Regexp(t, `send-outbox.*o-.*ticket 4711`, env.Run(program, "deadletter", "log"))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-func TestMain(m *testing.M) { apptest.Main(m, program()) }
+func TestMain(m *testing.M) { apptest.Main(m, program) }
 
 // newShop starts an environment that holds order 913. Short locks speed up redelivery after a kill.
 func newShop(t *testing.T) *apptest.Env {
@@ -24,7 +24,7 @@ func newShop(t *testing.T) *apptest.Env {
 			q.RequiresDuplicateDetection = false
 			q.LockDuration = 5 * time.Second
 		}
-	}, "WORKER_PARTITION=property:orderId")
+	})
 
 	env.Put(`{"id":"913","pk":"913","status":"NEW","paid":0,"history":[]}`)
 	return env
@@ -66,9 +66,9 @@ func TestCaptured_DuplicatesPayOnce(t *testing.T) {
 	t.Parallel()
 
 	env := newShop(t)
-	env.Run(program(), "check")
+	env.Run(program, "check")
 	send(env, 50)
-	one, other := env.Work(program()), env.Work(program())
+	one, other := env.Work(program), env.Work(program)
 	env.WaitUntilSettled(time.Minute)
 	counts, more := one.Stop(), other.Stop()
 	requirePaidOnce(t, env)
@@ -78,7 +78,7 @@ func TestCaptured_DuplicatesPayOnce(t *testing.T) {
 	}))
 	require.Equal(t, 1, counts["created"]+more["created"]+counts["own_write"]+more["own_write"])
 	require.Equal(t, 49, counts["duplicate"]+more["duplicate"])
-	require.Regexp(t, `outcome +{"status":"PAID"}`, env.Run(program(), "get", "M42", "--partition-value", "913"),
+	require.Regexp(t, `outcome +{"status":"PAID"}`, env.Run(program, "get", "M42", "--partition-value", "913"),
 		"the inbox record holds the outcome")
 }
 
@@ -104,7 +104,7 @@ func TestCaptured_SurvivesKill(t *testing.T) {
 			env.Services.Faults.Add(rule(victim.Kill))
 			send(env, 1)
 			<-victim.Done()
-			env.Work(program())
+			env.Work(program)
 			env.WaitUntilSettled(time.Minute)
 			requirePaidOnce(t, env)
 		})

@@ -4,39 +4,32 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"net/http"
-	"os"
 	"time"
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app"
 )
 
-func main() { app.Main(program(os.Getenv)) }
-
-// program configures the payment provider from the environment.
-func program(getenv func(string) string) app.Program {
-	lease, _ := time.ParseDuration(cmp.Or(getenv("CHARGE_LEASE"), "1m"))
-	p := provider{url: getenv("PROVIDER_URL"), client: &http.Client{Timeout: 30 * time.Second}}
-	claim := worker.ClaimConfig{Lease: lease, OnceOnly: true, OnExpired: worker.Intervene}
-	if getenv("PROVIDER_KEYS") == "none" {
-		return chargeProgram(charges{p}, claim)
-	}
-	return chargeProgram(keyed{charges{p}}, claim)
+var program = app.Program{
+	Name:    "shop-charge",
+	Summary: "Charge cards, and store payments with their receipts",
+	Types:   []string{"payment", "receipt"},
+	Claim:   worker.ClaimConfig{Lease: time.Minute, OnceOnly: true, OnExpired: worker.Intervene},
+	Setup:   setup,
 }
 
-func chargeProgram(h worker.Handler, claim worker.ClaimConfig) app.Program {
-	return app.Program{
-		Name:    "shop-charge",
-		Summary: "Charge cards, and store payments with their receipts",
-		Handler: h,
-		Types:   []string{"payment", "receipt"},
-		Claim:   claim,
+func main() { app.Main(program) }
+
+func setup(_ context.Context, env *app.Env) (worker.Handler, error) {
+	p := provider{env.Getenv("PROVIDER_URL")}
+	handler := worker.Typed(p.pay)
+	if env.Getenv("PROVIDER_KEYS") == "none" {
+		return handler, nil
 	}
+	return keyed{handler, p}, nil
 }
 
 // payment is the message body. Amount is in cents.
@@ -51,19 +44,14 @@ type receipt struct {
 	Declined bool   `json:"declined,omitempty"`
 }
 
-// charges is the handler.
-type charges struct{ provider provider }
-
-// Handle implements [worker.Handler].
-func (h charges) Handle(ctx context.Context, m worker.Message) (worker.Effects, error) {
-	var p payment
-	if err := json.Unmarshal(m.Body, &p); err != nil || p.Card == "" || p.Amount <= 0 {
+func (p provider) pay(ctx context.Context, m worker.Message, pay payment) (worker.Effects, error) {
+	if pay.Card == "" || pay.Amount <= 0 {
 		return worker.Effects{}, worker.Reject("InvalidPayment",
 			errors.New("a payment has a card and a positive amount in cents"))
 	}
 
 	r, err := worker.Once(ctx, m, "charge", func(ctx context.Context) (receipt, error) {
-		return h.provider.charge(ctx, m.ScopedIdempotencyKey("charge"), p)
+		return p.charge(ctx, m.ScopedIdempotencyKey("charge"), pay)
 	})
 	if err != nil {
 		return worker.Effects{}, err
@@ -71,8 +59,11 @@ func (h charges) Handle(ctx context.Context, m worker.Message) (worker.Effects, 
 	return record(m, r), nil
 }
 
-// keyed is the handler for a provider that can look up charges by idempotency key.
-type keyed struct{ charges }
+// keyed adds a reconciler to the handler, for a provider that can look up charges by idempotency key.
+type keyed struct {
+	worker.Handler
+	provider provider
+}
 
 // Reconcile asks the provider whether an earlier attempt charged the card.
 func (h keyed) Reconcile(ctx context.Context, m worker.Message) (worker.Reconciliation, error) {

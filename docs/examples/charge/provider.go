@@ -6,18 +6,21 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/orderworker/orderworker/worker"
 )
 
-// provider is a payment provider over HTTP.
-type provider struct {
-	url    string
-	client *http.Client
+// client follows no redirect, which could turn the POST into a GET that succeeds.
+var client = &http.Client{
+	Timeout:       10 * time.Second,
+	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
+
+// provider is a payment provider over HTTP.
+type provider struct{ url string }
 
 // charge returns the provider's final answer, which may be a decline.
 func (p provider) charge(ctx context.Context, key string, pay payment) (receipt, error) {
@@ -34,20 +37,22 @@ func (p provider) charge(ctx context.Context, key string, pay payment) (receipt,
 	req.Header.Set("Idempotency-Key", key)
 	req.GetBody = nil // otherwise net/http repeats a request with that header if its connection drops
 
-	id, status, err := p.do(req)
-	switch {
-	case notSent(err):
-		return receipt{}, err
-	case err != nil:
-		return receipt{}, worker.InDoubt(fmt.Errorf("no usable response from the provider: %w", err))
-	case status >= 500:
-		return receipt{}, worker.InDoubt(fmt.Errorf("the provider returned %d", status))
+	resp, err := client.Do(req)
+	if err != nil {
+		return receipt{}, err // in doubt, unless connecting failed
+	}
+	defer resp.Body.Close()
+
+	switch status := resp.StatusCode; {
+	case status == http.StatusCreated, status == http.StatusOK:
+		id, err := readID(resp)
+		return receipt{Charge: id}, worker.InDoubt(err)
 	case status == http.StatusPaymentRequired:
 		return receipt{Declined: true}, nil
-	case status != http.StatusCreated && status != http.StatusOK:
-		return receipt{}, fmt.Errorf("the provider rejected the charge with %d", status)
+	case status >= 400 && status < 500:
+		return receipt{}, fmt.Errorf("the provider turned the charge away with %d", status)
 	}
-	return receipt{Charge: id}, nil
+	return receipt{}, worker.InDoubt(fmt.Errorf("the provider returned %d", resp.StatusCode))
 }
 
 // find returns the id of the charge with this key, or "".
@@ -57,31 +62,28 @@ func (p provider) find(ctx context.Context, key string) (string, error) {
 		return "", err
 	}
 
-	id, status, err := p.do(req)
-	if err == nil && status != http.StatusOK && status != http.StatusNotFound {
-		err = fmt.Errorf("the provider returned %d", status)
-	}
-	return id, err
-}
-
-func (p provider) do(req *http.Request) (id string, status int, err error) {
-	resp, err := p.client.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
-		return "", 0, err
+		return "", err
 	}
 	defer resp.Body.Close()
 
-	var charge struct{ ID string }
-	if resp.StatusCode < 300 {
-		if err = json.NewDecoder(resp.Body).Decode(&charge); err == nil && charge.ID == "" {
-			err = errors.New("the response has no charge id")
-		}
+	switch resp.StatusCode {
+	case http.StatusOK:
+		return readID(resp)
+	case http.StatusNotFound:
+		return "", nil
 	}
-	return charge.ID, resp.StatusCode, err
+	return "", fmt.Errorf("the provider returned %d", resp.StatusCode)
 }
 
-// notSent reports whether connecting failed, in which case the request cannot have arrived.
-func notSent(err error) bool {
-	e, ok := errors.AsType[*net.OpError](err)
-	return ok && e.Op == "dial"
+func readID(resp *http.Response) (string, error) {
+	var charge struct{ ID string }
+	if err := json.NewDecoder(resp.Body).Decode(&charge); err != nil {
+		return "", fmt.Errorf("read the provider's response: %w", err)
+	}
+	if charge.ID == "" {
+		return "", errors.New("the provider's response has no charge id")
+	}
+	return charge.ID, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"errors"
 	"net/http"
 
 	"github.com/orderworker/orderworker/worker"
@@ -19,8 +18,8 @@ type order struct {
 
 func placeOrder(_ context.Context, _ worker.Message, o order) (worker.Effects, error) {
 	if o.SKU == "" || len(o.SKU) > 100 || o.Quantity < 1 {
-		return worker.Effects{}, worker.Reject("InvalidOrder",
-			errors.New("an order needs a sku of up to 100 bytes and a quantity of at least 1"))
+		return worker.Effects{}, workerhttp.Reject(http.StatusBadRequest, "InvalidOrder",
+			"Send a sku of up to 100 bytes and a quantity of at least 1.")
 	}
 
 	o.OrderID = rand.Text() // only one run is committed, and repeats get its outcome

@@ -11,13 +11,13 @@ var version string
 
 func main() { app.Main(program(payments{accountOpen: accountOpen})) }
 
-// program takes the handler as an argument so that tests can replace its dependencies.
-func program(h worker.Handler) app.Program {
+// program takes the handler's dependencies as an argument, so that tests can replace them.
+func program(h payments) app.Program {
 	return app.Program{
 		Name:    "shop-payments",
 		Version: version,
 		Summary: "Book payments with their ledger entries",
-		Handler: h,
+		Handler: worker.Typed(h.book),
 		Types:   []string{"payment", "entry"},
 	}
 }

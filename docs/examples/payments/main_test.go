@@ -18,6 +18,20 @@ import (
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
+func TestPayments_BookOnlyValidOnes(t *testing.T) {
+	t.Parallel()
+
+	apptest.Test(t, program(payments{accountOpen: accountOpen}), func(t *testing.T, s *apptest.Service) {
+		s.When("1", "", `{"from":"a","to":"b","currency":"USD","amount":1}`).ThenCommitted()
+		s.When("2", "", `{"from":"a","to":"b","currency":"GBP","amount":1}`).ThenDeadLettered("CurrencyUnknown")
+		s.When("3", "", `{"from":"a","to":"b","currency":"USD"}`).ThenDeadLettered("InvalidPayment")
+		s.When("4", "", `{"from":"a","currency":"USD","amount":1}`).ThenDeadLettered("InvalidPayment")
+		s.When("5", "", `{"from":"a","to":"b","currency":"USD","amount":"one"}`).ThenDeadLettered("InvalidBody")
+
+		require.ElementsMatch(t, []string{"1", "1~part.debit", "1~part.credit"}, s.Services.Stored())
+	})
+}
+
 // newShop processes pay-1 (valid, sent twice), pay-2 (rejected) and pay-4 (fails on every
 // delivery).
 func newShop(t *testing.T, p app.Program) *apptest.Env {
@@ -135,31 +149,4 @@ func TestPayments_OtherProgramCannotReprocess(t *testing.T) {
 func sequenceArg(letter map[string]any) string {
 	text, _ := json.Marshal(letter["sequence"])
 	return string(text)
-}
-
-func TestPayments_Validation(t *testing.T) {
-	t.Parallel()
-
-	for _, tt := range []struct{ name, body, want string }{
-		{"valid", `{"from":"a","to":"b","currency":"USD","amount":1}`, ""},
-		{"unsupported currency", `{"from":"a","to":"b","currency":"GBP","amount":1}`, "CurrencyUnknown"},
-		{"no amount", `{"from":"a","to":"b","currency":"USD"}`, "InvalidPayment"},
-		{"non-numeric amount", `{"from":"a","to":"b","currency":"USD","amount":"one"}`, "InvalidPayment"},
-		{"no account", `{"from":"a","currency":"USD","amount":1}`, "InvalidPayment"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-
-			effects, err := payments{accountOpen: accountOpen}.Handle(t.Context(),
-				worker.Message{Body: []byte(tt.body)})
-			if tt.want != "" {
-				var reject *worker.RejectError
-				require.ErrorAs(t, err, &reject)
-				require.Equal(t, tt.want, reject.Reason)
-				return
-			}
-			require.NoError(t, err)
-			require.Len(t, effects.Documents, 3)
-		})
-	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// payments is the handler. Its dependencies are fields so that tests can replace them.
+// payments holds the handler's dependencies.
 type payments struct {
 	// accountOpen returns an error if the account cannot take entries now.
 	accountOpen func(ctx context.Context, account string) error
@@ -29,14 +29,9 @@ type entry struct {
 	Currency string `json:"currency"`
 }
 
-// Handle implements [worker.Handler]. A rejected message is dead-lettered immediately. Any other
+// book returns a payment and its entries. A rejected message is dead-lettered immediately. Any other
 // error is retried, and dead-lettered as HandlerError on the last delivery.
-func (h payments) Handle(ctx context.Context, m worker.Message) (worker.Effects, error) {
-	var p payment
-	if err := json.Unmarshal(m.Body, &p); err != nil {
-		return worker.Effects{}, worker.Reject("InvalidPayment", err)
-	}
-
+func (h payments) book(ctx context.Context, m worker.Message, p payment) (worker.Effects, error) {
 	switch {
 	case p.Amount <= 0 || p.From == "" || p.To == "":
 		return worker.Effects{}, worker.Reject("InvalidPayment",

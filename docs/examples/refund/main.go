@@ -1,32 +1,33 @@
 // Command refund charges for open orders, and asks for a refund if an order is cancelled during its
-// charge. Run it with WORKER_PARTITION=property:orderId, WORKER_DESTINATIONS=payments, and the
-// provider's address in PROVIDER_URL.
+// charge. PROVIDER_URL holds the provider's address.
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"time"
 
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app"
 )
 
-var claim = worker.ClaimConfig{Lease: time.Minute, OnceOnly: true, OnExpired: worker.Intervene}
-
-func main() {
-	app.Main(app.Program{
-		Name:    "refund",
-		Summary: "Charge for orders, and refund those that are cancelled meanwhile",
-		Handler: routes(os.Getenv("PROVIDER_URL")),
-		Changes: true,
-		Claim:   claim,
-	})
+var program = app.Program{
+	Name:         "refund",
+	Changes:      true,
+	Partition:    admission.MustParsePartitionSource("property:orderId"),
+	Destinations: []string{"payments"},
+	Claim:        worker.ClaimConfig{Lease: time.Minute, OnceOnly: true, OnExpired: worker.Intervene},
+	Setup: func(_ context.Context, env *app.Env) (worker.Handler, error) {
+		return routes(env.Getenv("PROVIDER_URL")), nil
+	},
 }
+
+func main() { app.Main(program) }
 
 func routes(provider string) worker.Handler {
 	return worker.Route(worker.BySubject, map[string]worker.Handler{
@@ -61,8 +62,8 @@ func (p payments) Handle(ctx context.Context, m worker.Message) (worker.Effects,
 	}
 
 	if o.Value.Status != "Open" {
-		charge, charged, err := worker.OnceResult[string](ctx, m, "charge")
-		if err != nil || !charged {
+		charge, _, err := worker.OnceResult[string](ctx, m, "charge")
+		if err != nil || charge == "" { // not called, or declined
 			return worker.Ignore("NotOpen"), err
 		}
 		return worker.Effects{}.Send(worker.JSONMessage("payments", "Refund", order{Charge: charge})), nil
@@ -76,26 +77,42 @@ func (p payments) Handle(ctx context.Context, m worker.Message) (worker.Effects,
 	}
 
 	o.Value.Status = "Paid"
+	if o.Value.Charge == "" {
+		o.Value.Status = "Declined"
+	}
 	return worker.Apply(o.Save()), nil
 }
 
-// charge returns the provider's ID for the charge.
+// client follows no redirect, which could turn the POST into a GET that succeeds.
+var client = &http.Client{
+	Timeout:       10 * time.Second,
+	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+}
+
+// charge returns the provider's ID for the charge, or "" if the card is declined.
 func (p payments) charge(ctx context.Context, orderID string) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.provider+"?order="+url.QueryEscape(orderID), nil)
 	if err != nil {
 		return "", err
 	}
 
-	response, err := http.DefaultClient.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		return "", err // in doubt, unless connecting failed
 	}
 	defer response.Body.Close()
 
-	if response.StatusCode != http.StatusOK {
-		return "", worker.InDoubt(fmt.Errorf("the provider responded with status %d", response.StatusCode))
+	switch response.StatusCode {
+	case http.StatusOK:
+		id, err := io.ReadAll(io.LimitReader(response.Body, 256))
+		if err == nil && len(id) == 0 {
+			err = errors.New("the provider sent no charge ID")
+		}
+		return string(id), worker.InDoubt(err)
+	case http.StatusPaymentRequired:
+		return "", nil
+	case http.StatusTooManyRequests:
+		return "", errors.New("the provider is busy")
 	}
-
-	id, err := io.ReadAll(io.LimitReader(response.Body, 256))
-	return string(id), worker.InDoubt(err)
+	return "", worker.InDoubt(fmt.Errorf("the provider responded with status %d", response.StatusCode))
 }

@@ -4,56 +4,115 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
+	"github.com/orderworker/orderworker/worker/app/apptest"
 	"github.com/orderworker/orderworker/worker/handlertest"
 )
 
-// when handles a message for an order with the given status. during runs within a charge.
-func when(t *testing.T, subject, status string, during func(*handlertest.Scenario)) *handlertest.Result {
+func stored(status string) string { return fmt.Sprintf(`{"id":"7","pk":"7","status":%q}`, status) }
+
+func message(subject string) apptest.Message {
+	return apptest.Message{ID: subject, Subject: subject, Body: `{}`, Properties: map[string]any{"orderId": "7"}}
+}
+
+func TestPayments_FollowTheProvidersAnswer(t *testing.T) {
+	t.Parallel()
+
+	type answer struct {
+		status int
+		body   string
+	}
+	const paid, open = `{"status":"Paid","charge":"ch_1"}`, `{"status":"Open"}`
+
+	for name, tt := range map[string]struct {
+		answers []answer
+		want    string
+	}{
+		"charged":      {[]answer{{200, "ch_1"}}, paid},
+		"declined":     {[]answer{{402, ""}}, `{"status":"Declined"}`},
+		"busy":         {[]answer{{429, ""}, {200, "ch_1"}}, paid},
+		"server error": {[]answer{{500, ""}}, open},
+		"redirect":     {[]answer{{302, ""}}, open},
+		"no charge ID": {[]answer{{200, ""}}, open},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+
+			var calls atomic.Int64
+			url := apptest.Server(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				a := tt.answers[min(int(calls.Add(1)), len(tt.answers))-1]
+				w.Header().Set("Location", "/login")
+				w.WriteHeader(a.status)
+				fmt.Fprint(w, a.body)
+			}))
+
+			apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+				s.Given(stored("Open"))
+				payment := s.WhenMessage(message("Pay"))
+				s.Advance(5 * time.Minute)
+
+				s.ThenDocument("7", tt.want)
+				require.EqualValues(t, len(tt.answers), calls.Load())
+				if tt.want == open {
+					payment.ThenDeadLettered("ClaimExpired")
+				}
+			}, "PROVIDER_URL="+url)
+		})
+	}
+}
+
+func TestPayments_IgnoreCancelledOrder(t *testing.T) {
+	t.Parallel()
+
+	url := apptest.Server(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the card was charged")
+	}))
+
+	apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+		s.Given(stored("Open"))
+		s.WhenMessage(message("Cancel")).ThenCommitted()
+		s.WhenMessage(message("Pay")).ThenIgnored("NotOpen")
+		s.ThenDocument("7", `{"status":"Cancelled"}`)
+	}, "PROVIDER_URL="+url)
+}
+
+// payDuringCancellation handles a payment whose order is cancelled before the provider answers.
+// Only handlertest can change a document while the handler runs.
+func payDuringCancellation(t *testing.T, status int) *handlertest.Result {
 	var s *handlertest.Scenario
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		during(s)
+		s.Given(stored("Cancelled"))
+		w.WriteHeader(status)
 		fmt.Fprint(w, "ch_1")
 	}))
 	defer provider.Close()
 
 	s = handlertest.New(t, worker.Config{
-		Admission: admission.Config{Partition: admission.MustParsePartitionSource("property:orderId")},
-		Outbox:    worker.OutboxConfig{Destinations: []string{"payments"}},
-		Claim:     claim,
+		Admission: admission.Config{Partition: program.Partition},
+		Outbox:    worker.OutboxConfig{Destinations: program.Destinations},
+		Claim:     program.Claim,
 	}, routes(provider.URL))
 
-	return s.Given(stored(status)).WhenMessage(azservicebus.ReceivedMessage{
+	return s.Given(stored("Open")).WhenMessage(azservicebus.ReceivedMessage{
 		MessageID:             "m-7",
-		Subject:               &subject,
+		Subject:               new("Pay"),
 		Body:                  []byte(`{}`),
 		ApplicationProperties: map[string]any{"orderId": "7"},
 	})
 }
 
-func stored(status string) string { return fmt.Sprintf(`{"id":"7","pk":"7","status":%q}`, status) }
-
-func TestPayments_ChargeOpenOrder(t *testing.T) {
-	when(t, "Pay", "Open", func(*handlertest.Scenario) {}).
-		ThenCommitted().
-		ThenDocument("7", `{"status":"Paid","charge":"ch_1"}`)
-}
-
-func TestPayments_IgnoreCancelledOrder(t *testing.T) {
-	when(t, "Pay", "Cancelled", func(*handlertest.Scenario) { t.Error("the card was charged") }).ThenIgnored("NotOpen")
-}
-
 func TestPayments_RefundOrderCancelledDuringCharge(t *testing.T) {
-	when(t, "Pay", "Open", func(s *handlertest.Scenario) { s.Given(stored("Cancelled")) }).
-		ThenCommitted().
-		ThenSent("payments", `{"charge":"ch_1"}`)
+	payDuringCancellation(t, http.StatusOK).ThenCommitted().ThenSent("payments", `{"charge":"ch_1"}`)
 }
 
-func TestCancel_CancelsOpenOrder(t *testing.T) {
-	when(t, "Cancel", "Open", nil).ThenCommitted().ThenDocument("7", `{"status":"Cancelled"}`)
+func TestPayments_DoNotRefundADeclinedCard(t *testing.T) {
+	payDuringCancellation(t, http.StatusPaymentRequired).ThenCommitted().ThenSent("payments") // no message
 }

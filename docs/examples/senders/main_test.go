@@ -1,105 +1,83 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/stretchr/testify/require"
 
-	"github.com/orderworker/orderworker/worker/app"
 	"github.com/orderworker/orderworker/worker/app/apptest"
 )
 
-// process runs the program until the queue is empty, and returns the dead-letter reasons in order.
-func process(t *testing.T, env *apptest.Env, p app.Program) (reasons []string) {
-	t.Helper()
-	w := env.Work(p, "--concurrency=1")
-	env.WaitUntilSettled(time.Minute)
-	w.Stop()
-
-	var stored struct{ Order json.RawMessage }
-	env.Document("1", &stored)
-	require.JSONEq(t, `{"sku":"chair"}`, string(stored.Order))
-
-	for _, m := range env.DeadLetters() {
-		reasons = append(reasons, m.Reason)
-	}
-	return reasons
-}
+const (
+	chair  = `{"sku":"chair"}`
+	stored = `{"order":` + chair + `}`
+)
 
 func TestNServiceBus_NewAssemblyVersionIsDuplicate(t *testing.T) {
 	t.Parallel()
 
-	env := apptest.Start(t, nil)
-	for i, types := range []any{
-		"Shop.OrderPlaced, Shop, Version=1.0.0.0",
-		"Shop.OrderPlaced, Shop, Version=1.1.0.0;Shop.IEvent, Shop, Version=1.1.0.0",
-		int32(7),
-	} {
-		env.SendMessages(&azservicebus.Message{
-			MessageID: new(fmt.Sprint("transport-", i)),
-			Body:      []byte("\ufeff" + `{"sku":"chair"}`),
-			ApplicationProperties: map[string]any{
+	apptest.Test(t, nServiceBus(), func(_ *testing.T, s *apptest.Service) {
+		when := func(transportID string, types any) *apptest.Result {
+			return s.WhenMessage(apptest.Message{ID: transportID, Body: "\ufeff" + chair, Properties: map[string]any{
 				"NServiceBus.MessageId":            "1",
 				"NServiceBus.EnclosedMessageTypes": types,
-			},
-		})
-	}
+			}})
+		}
 
-	require.Equal(t, []string{"UnknownType"}, process(t, env, nServiceBus()))
+		when("t1", "Shop.OrderPlaced, Shop, Version=1.0.0.0").ThenCommitted()
+		when("t2", "Shop.OrderPlaced, Shop, Version=1.1.0.0;Shop.IEvent, Shop, Version=1.1.0.0").ThenDuplicate()
+		when("t3", int32(7)).ThenDeadLettered("UnknownType")
+		s.ThenDocument("1", stored)
+	})
 }
 
 func TestMassTransit_ComparesMessageAndType(t *testing.T) {
 	t.Parallel()
-	env := apptest.Start(t, nil)
-	const placed = "urn:message:Shop:OrderPlaced"
+
+	const placed, rush = "urn:message:Shop:OrderPlaced", "urn:message:Shop:RushOrderPlaced"
 	const envelope = `{"sentTime":"2026-01-01T00:00:0%dZ","messageType":[%q,"` + placed + `"],"message":{"sku":%q}}`
+	raw := apptest.Message{ID: "1", Body: chair, Properties: map[string]any{"MT-MessageType": placed}}
 
-	env.Send("1", fmt.Sprintf(envelope, 1, placed, "chair"))
-	env.Send("1", fmt.Sprintf(envelope, 2, placed, "chair"))
-	env.SendMessages(&azservicebus.Message{
-		MessageID:             new("1"),
-		Body:                  []byte(`{"sku":"chair"}`),
-		ApplicationProperties: map[string]any{"MT-MessageType": placed},
+	apptest.Test(t, massTransit(), func(t *testing.T, s *apptest.Service) {
+		s.When("1", "", fmt.Sprintf(envelope, 1, placed, "chair")).ThenCommitted()
+		s.When("1", "", fmt.Sprintf(envelope, 2, placed, "chair")).ThenDuplicate()
+		s.WhenMessage(raw).ThenDuplicate()
+
+		s.When("1", "", fmt.Sprintf(envelope, 3, placed, "desk")).ThenDeadLettered("ContentConflict")
+		s.When("1", "", fmt.Sprintf(envelope, 4, rush, "chair")).ThenDeadLettered("ContentConflict")
+		s.When("2", "", chair).ThenDeadLettered("InvalidEnvelope")
+
+		s.ThenDocument("1", stored)
+		require.Contains(t, s.Run("deadletter", "show", "4"), "/sku")
 	})
-
-	env.Send("1", fmt.Sprintf(envelope, 3, placed, "desk"))
-	env.Send("1", fmt.Sprintf(envelope, 4, "urn:message:Shop:RushOrderPlaced", "chair"))
-	env.Send("2", `{"sku":"chair"}`)
-
-	require.Equal(t, []string{"ContentConflict", "ContentConflict", "InvalidEnvelope"}, process(t, env, massTransit()))
-	require.Contains(t, env.Run(massTransit(), "deadletter", "show", "4"), "/sku")
 }
 
 func TestXML_ComparesBytes(t *testing.T) {
 	t.Parallel()
-	env := apptest.Start(t, nil)
-	env.Send("1", `<order><sku>chair</sku></order>`)
-	env.Send("1", `<order><sku>chair</sku></order>`)
-	env.Send("1", `<order><sku>desk</sku></order>`)
 
-	require.Equal(t, []string{"ContentConflict"}, process(t, env, xmlOrders()))
+	apptest.Test(t, xmlOrders(), func(_ *testing.T, s *apptest.Service) {
+		s.When("1", "", `<order><sku>chair</sku></order>`).ThenCommitted()
+		s.When("1", "", `<order><sku>chair</sku></order>`).ThenDuplicate()
+		s.When("1", "", `<order><sku>desk</sku></order>`).ThenDeadLettered("ContentConflict")
+		s.ThenDocument("1", stored)
+	})
 }
 
 func TestRebus_RoutesTypesWithAnAssembly(t *testing.T) {
 	t.Parallel()
 
-	env := apptest.Start(t, nil)
-	for _, kind := range []string{"Shop.OrderPlaced, Shop", "Shop.OrderPlaced, Shop.Contracts", "Shop.OrderPlaced"} {
-		env.SendMessages(&azservicebus.Message{
-			Body:                  []byte(`{"sku":"chair"}`),
-			ApplicationProperties: map[string]any{"rbs2-msg-id": "1", "rbs2-msg-type": kind},
-		})
-	}
+	apptest.Test(t, rebus(), func(_ *testing.T, s *apptest.Service) {
+		when := func(transportID, kind string) *apptest.Result {
+			properties := map[string]any{"rbs2-msg-id": "1", "rbs2-msg-type": kind}
+			return s.WhenMessage(apptest.Message{ID: transportID, Body: chair, Properties: properties})
+		}
 
-	w := env.Work(rebus(), "--concurrency=1")
-	env.WaitUntilSettled(time.Minute)
-	counts := w.Stop()
-	require.Equal(t, 1, counts["created"])
-	require.Equal(t, 2, counts["duplicate"])
+		when("t1", "Shop.OrderPlaced, Shop").ThenCommitted()
+		when("t2", "Shop.OrderPlaced, Shop.Contracts").ThenDuplicate()
+		when("t3", "Shop.OrderPlaced").ThenDuplicate()
+	})
 }
 
 func TestMassTransit_EnvelopeConfirmsTheID(t *testing.T) {
@@ -120,16 +98,12 @@ func TestMassTransit_EnvelopeConfirmsTheID(t *testing.T) {
 
 func TestEventGrid_KeyIncludesTheTime(t *testing.T) {
 	t.Parallel()
-	env := apptest.Start(t, nil)
-	env.Send("1", `{"id":"e-7","eventTime":"2026-03-01T10:00:00Z"}`)
-	env.Send("2", `{"id":"e-7","eventTime":"2026-03-01T10:00:00Z"}`)
-	env.Send("3", `{"id":"e-7","eventTime":"2026-03-02T10:00:00Z"}`)
 
-	w := env.Work(eventGrid(), "--concurrency=1")
-	env.WaitUntilSettled(time.Minute)
-	counts := w.Stop()
-	require.Equal(t, 2, counts["created"])
-	require.Equal(t, 1, counts["duplicate"])
+	apptest.Test(t, eventGrid(), func(t *testing.T, s *apptest.Service) {
+		s.When("1", "", `{"id":"e-7","eventTime":"2026-03-01T10:00:00Z"}`).ThenCommitted()
+		s.When("2", "", `{"id":"e-7","eventTime":"2026-03-01T10:00:00Z"}`).ThenDuplicate()
+		s.When("3", "", `{"id":"e-7","eventTime":"2026-03-02T10:00:00Z"}`).ThenCommitted()
 
-	require.Contains(t, env.Run(eventGrid(), "get", `["e-7","2026-03-01T10:00:00Z"]`), "committed")
+		require.Contains(t, s.Run("get", `["e-7","2026-03-01T10:00:00Z"]`), "committed")
+	})
 }

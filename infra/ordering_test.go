@@ -15,8 +15,8 @@ import (
 	"github.com/orderworker/orderworker/internal/fixture/deployed"
 )
 
-// These tests compare the ordering example's source with the snapshots of its parameter files. After
-// changing those files, run scripts/infra-check.sh update.
+// These tests compare the ordering example's source with the snapshots of its parameter files.
+// After changing those files, run scripts/infra-check.sh update.
 
 // inOrdering returns the first group of each match in the example's source.
 func inOrdering(t *testing.T, pattern string) (found []string) {

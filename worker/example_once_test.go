@@ -28,12 +28,12 @@ func chargeAt(_ context.Context, provider, order string) (id string, err error) 
 	return "", context.DeadlineExceeded
 }
 
-// To fall back to a second provider, try both in one step, because two steps can charge twice. Go on
-// only after an answer that rules out a charge. After a timeout the first provider may have the
+// To fall back to a second provider, try both in one step, because two steps can charge twice. Go
+// on only after an answer that rules out a charge. After a timeout the first provider may have the
 // money, so the step returns that error and is in doubt.
 //
-// Set Intervene, or add a Reconciler that asks both providers. TakeOver repeats a step in doubt, and
-// the repeat may charge at the other provider.
+// Set Intervene, or add a Reconciler that asks both providers. TakeOver repeats a step in doubt,
+// and the repeat may charge at the other provider.
 func ExampleOnce_fallback() {
 	pay := func(ctx context.Context, m worker.Message) (worker.Effects, error) {
 		charge, err := worker.Once(ctx, m, "charge", func(ctx context.Context) (string, error) {

@@ -52,13 +52,13 @@ func (h cardPayments) Reconcile(ctx context.Context, m worker.Message) (worker.R
 	return worker.StepDone("charge", id), nil
 }
 
-// The handler sends a reference with each charge. When a response is lost, the next attempt searches
-// for that reference instead of charging again.
+// The handler sends a reference with each charge. When a response is lost, the next attempt
+// searches for that reference instead of charging again.
 //
 // The reconciler is asked about each step in doubt, whose name is in m.Claim.PendingStep. After
 // StepDone the handler resumes with that result. After NotDone it makes the call again, so return
-// that only if the provider's answer rules out a charge. Unknown, without an error, dead-letters the
-// message as ClaimExpired.
+// that only if the provider's answer rules out a charge. Unknown, without an error, dead-letters
+// the message as ClaimExpired.
 func ExampleReconciler() {
 	// A pipeline processes messages as a worker does, without a queue.
 	claim := worker.ClaimConfig{Lease: time.Minute, OnceOnly: true, OnExpired: worker.Intervene}

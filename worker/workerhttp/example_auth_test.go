@@ -13,9 +13,9 @@ import (
 	"github.com/orderworker/orderworker/worker/workerhttp"
 )
 
-// BearerToken checks one shared token, and Signature a webhook. For anything else, such as passwords
-// or Microsoft Entra tokens, write a function. Its error is answered with 401, unless it comes from
-// Reject.
+// BearerToken checks one shared token, and Signature a webhook. For anything else, such as
+// passwords or Microsoft Entra tokens, write a function. Its error is answered with 401, unless it
+// comes from Reject.
 //
 // Authorise the caller here too, with the wildcards from r.PathValue. A check in the handler is not
 // enough, because a repeat gets the stored response without running it.

@@ -15,14 +15,14 @@ import (
 )
 
 // A Read route needs no key and stores nothing. It needs a partition only for Load and Query. On
-// Cosmos DB, QueryAll searches every partition, within the same limits as Query. Its result may lack
-// the latest commits, and only the predicate keeps callers from seeing each other's documents.
+// Cosmos DB, QueryAll searches every partition, within the same limits as Query. Its result may
+// lack the latest commits, and only the predicate keeps callers from seeing each other's documents.
 //
 // Index the paths that the predicate filters on, or each request pays for every document. With the
 // templates, that is ORDERWORKER_COSMOS_INDEXED_PATHS=/owner/? for this query.
 //
-// On PostgreSQL, list with SQL. The route's transaction locks the partition, if there is one, and is
-// rolled back.
+// On PostgreSQL, list with SQL. The route's transaction locks the partition, if there is one, and
+// is rolled back.
 func ExampleAPI_Read_list() {
 	type project struct {
 		Name string `json:"name"`

@@ -59,7 +59,8 @@ func (p provider) pay(ctx context.Context, m worker.Message, pay payment) (worke
 	return record(m, r), nil
 }
 
-// keyed adds a reconciler to the handler, for a provider that can look up charges by idempotency key.
+// keyed adds a reconciler to the handler, for a provider that can look up charges by idempotency
+// key.
 type keyed struct {
 	worker.Handler
 	provider provider

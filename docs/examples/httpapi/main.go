@@ -3,7 +3,8 @@
 // named stock:
 //
 //	API_CLIENTS=web:secret go run .
-//	curl -u web:secret -H 'Idempotency-Key: "k1"' -d '{"sku":"chair","quantity":4}' http://127.0.0.1:8090/orders
+//	curl -u web:secret -H 'Idempotency-Key: "k1"' -d '{"sku":"chair","quantity":4}' \
+//		http://127.0.0.1:8090/orders
 package main
 
 import (

@@ -29,8 +29,8 @@ type entry struct {
 	Currency string `json:"currency"`
 }
 
-// book returns a payment and its entries. A rejected message is dead-lettered immediately. Any other
-// error is retried, and dead-lettered as HandlerError on the last delivery.
+// book returns a payment and its entries. A rejected message is dead-lettered immediately. Any
+// other error is retried, and dead-lettered as HandlerError on the last delivery.
 func (h payments) book(ctx context.Context, m worker.Message, p payment) (worker.Effects, error) {
 	switch {
 	case p.Amount <= 0 || p.From == "" || p.To == "":

@@ -110,10 +110,11 @@ func (standardWebhook) Verify(body []byte, h http.Header) error {
 
 // serving returns a program with the routes that add registers.
 func serving(add func(*app.Env)) app.Program {
-	return app.Program{Name: "guide", Changes: true, Setup: func(_ context.Context, env *app.Env) (worker.Handler, error) {
+	setup := func(_ context.Context, env *app.Env) (worker.Handler, error) {
 		add(env)
 		return echo, nil
-	}}
+	}
+	return app.Program{Name: "routes", Changes: true, Setup: setup}
 }
 
 var echo = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {

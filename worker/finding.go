@@ -24,8 +24,8 @@ type finding struct {
 
 	// message is nil if it is not at hand, so that the handler cannot resume.
 	message *azservicebus.ReceivedMessage
-	// stranded is true if the claim must be moved before the handler may run.
-	stranded bool
+	// mustMove is true if the claim must be moved before the handler may run.
+	mustMove bool
 }
 
 // newFinding returns a finding about the expired claim in a preview of t.
@@ -71,7 +71,7 @@ func (f *finding) resume(ctx context.Context, pending string, supplied []byte) R
 
 	t := f.t
 	resumes := f.message != nil && !history.InDoubt() && t.need.needed()
-	if resumes && !f.stranded {
+	if resumes && !f.mustMove {
 		t.beginClaim(t.claimAfter(*f.expired.Claim), history)
 		return t.pipeline.process(ctx, t)
 	}
@@ -95,13 +95,13 @@ func (f *finding) resume(ctx context.Context, pending string, supplied []byte) R
 func (f *finding) commitOutcome(ctx context.Context, outcome []byte) Result {
 	t := f.t
 	t.beginRun(nil)
-	res := t.accept(ctx, Effects{Outcome: outcome, resolved: true})
+	res := t.validateAndPrepare(ctx, Effects{Outcome: outcome, resolved: true})
 	if res != nil {
 		return t.export(res)
 	}
 
 	t.replaceClaim(f.expired.Claim, f.expired.Steps)
-	return t.export(t.write(ctx))
+	return t.export(t.writeAndJudge(ctx))
 }
 
 // abandon is [Pipeline.AbandonClaim].
@@ -110,7 +110,7 @@ func (f *finding) abandon(ctx context.Context) Result {
 	t.beginRun(nil)
 	t.prepare(Effects{ignored: erasable.AbandonedCode}, nil)
 	t.replaceClaim(f.expired.Claim, f.expired.Steps)
-	return t.export(t.write(ctx))
+	return t.export(t.writeAndJudge(ctx))
 }
 
 // leave is [Pipeline.LeaveClaim].

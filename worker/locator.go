@@ -112,16 +112,16 @@ func (l *locator) supersedes(ctx context.Context, at earlierLocation, earlier Re
 	return err == nil && !record.ordinary() && record.Attempt != earlier.Attempt, err
 }
 
-// strands reports whether a run at an earlier location would miss the documents that the current
+// forbidsRunAt reports whether a run at an earlier location would miss the documents that the current
 // settings give the message, or its record there. A partition that is the message's own has no
 // documents, and in a [TxStore] no partition has any.
-func (l *locator) strands(at earlierLocation) bool {
+func (l *locator) forbidsRunAt(at earlierLocation) bool {
 	return at.superseded ||
 		l.pipeline.txs == nil && at.partition != l.home.partition && l.home.partition != l.homeID
 }
 
-// away reports whether at is an earlier location.
-func (l *locator) away(at location) bool { return len(l.earlier) > 0 && at != l.home }
+// isEarlier reports whether at is an earlier location.
+func (l *locator) isEarlier(at location) bool { return len(l.earlier) > 0 && at != l.home }
 
 // mayMissRecord reports whether the message's record may be where its commit does not collide with
 // it.

@@ -178,12 +178,12 @@ func (p *Pipeline) Preview(ctx context.Context, m *azservicebus.ReceivedMessage)
 	return preview
 }
 
-// preview is [Pipeline.Preview]. It leaves t at the location of the record. stranded is true if no
+// preview is [Pipeline.Preview]. It leaves t at the location of the record. mustMove is true if no
 // handler may run there.
 func (p *Pipeline) preview(
 	ctx context.Context,
 	m *azservicebus.ReceivedMessage,
-) (t *transaction, preview Result, stranded bool) {
+) (t *transaction, preview Result, mustMove bool) {
 	t, res := p.beginVerified(ctx, m)
 	if res != nil {
 		return t, t.export(res), false
@@ -195,7 +195,7 @@ func (p *Pipeline) preview(
 	found, err := t.locator.find(ctx, &t.arrival)
 	record, earlier := found.record, found.earlier
 	if earlier != nil {
-		stranded = t.locator.strands(*earlier)
+		mustMove = t.locator.forbidsRunAt(*earlier)
 		t.relocate(earlier.location)
 	}
 
@@ -203,9 +203,9 @@ func (p *Pipeline) preview(
 	blocked := m.DeadLetterReason != nil && *m.DeadLetterReason == reason.StoredHashMissing
 	switch {
 	case errors.Is(err, ErrNotFound), err == nil && record.ordinary() && p.sharesPartitions() && !blocked:
-		return t, t.export(&result{detail: describeOther(found.other)}), stranded
+		return t, t.export(&result{detail: describeOther(found.other)}), mustMove
 	case err != nil:
-		return t, t.export(storeFailed(ctx, err, t.runs)), stranded
+		return t, t.export(storeFailed(ctx, err, t.runs)), mustMove
 	}
 
 	if record.Claim != nil {
@@ -225,7 +225,7 @@ func (p *Pipeline) preview(
 
 	preview.Unsent = u != nil && !u.Replayed
 	preview.Commit.Attempt = "" // a preview has written nothing
-	return t, preview, stranded
+	return t, preview, mustMove
 }
 
 // sharesPartitions reports whether a message may work on documents that other messages wrote.

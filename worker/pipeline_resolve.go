@@ -43,7 +43,7 @@ func (p *Pipeline) ResolveStep(
 	done bool,
 	outcome []byte,
 ) Result {
-	t, preview, stranded := p.preview(ctx, m)
+	t, preview, mustMove := p.preview(ctx, m)
 	if preview.Judgement != ClaimExpired {
 		return preview
 	}
@@ -54,7 +54,7 @@ func (p *Pipeline) ResolveStep(
 	}
 
 	f.message = m
-	f.stranded = stranded
+	f.mustMove = mustMove
 	return f.resolve(ctx, step, done, outcome)
 }
 

@@ -34,8 +34,8 @@ type result struct {
 	replay *Unsent
 	// refused is [UncertainError.Refused].
 	refused bool
-	// denied is true if a step was not allowed to begin.
-	denied bool
+	// notStarted is true if a step was not allowed to begin.
+	notStarted bool
 	// beforeDoubt is the cause that CauseClaimExpired replaced.
 	beforeDoubt Cause
 }
@@ -65,15 +65,15 @@ func (r result) inProgress(detail string) *result {
 	return r.as(CauseInProgress, "", detail)
 }
 
-// after returns r. A denial says nothing about the message itself, so it is completed with what the
+// withDetailOf returns r. A denial says nothing about the message itself, so it is completed with what the
 // earlier result said.
-func (r *result) after(earlier *result) *result {
-	if !r.denied {
+func (r *result) withDetailOf(earlier *result) *result {
+	if !r.notStarted {
 		return r
 	}
 
 	both := earlier.as(r.cause, cmp.Or(r.reason, earlier.reason), cmp.Or(r.detail, earlier.detail))
-	both.denied = true
+	both.notStarted = true
 	both.err = cmp.Or(r.err, earlier.err)
 	if r.cause == CauseUnavailable {
 		both.err = errors.Join(earlier.err, r.err)
@@ -123,8 +123,8 @@ func (r *result) declines() bool {
 	return false
 }
 
-// storeRefused reports whether the store has failed on this one message.
-func (r *result) storeRefused() bool {
+// failedInStore reports whether the store has failed on this one message.
+func (r *result) failedInStore() bool {
 	return r.cause == CauseUnstorable || r.cause == CauseUncertain && r.judgement == 0
 }
 
@@ -290,11 +290,11 @@ func interrupted(cause error) *result {
 // denied returns the result for an error from a [consumer.Gate].
 func denied(err error) *result {
 	if d, ok := errors.AsType[*consumer.Denial](err); ok {
-		return &result{cause: Cause(d.Cause), reason: d.Reason, detail: d.Detail, err: d.Err, denied: true}
+		return &result{cause: Cause(d.Cause), reason: d.Reason, detail: d.Detail, err: d.Err, notStarted: true}
 	}
 
 	r := interrupted(err)
-	r.denied = true
+	r.notStarted = true
 	return r
 }
 

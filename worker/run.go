@@ -36,8 +36,8 @@ type run struct {
 	// stopped is true once drain, which may be nil, has kept a step from beginning.
 	drain   *drain.Drain
 	stopped atomic.Bool
-	// inherited holds documents as the previous run in this partition committed them.
-	inherited []Read
+	// cached holds documents as the previous run in this partition committed them.
+	cached []Read
 	// pending holds documents as the group that invited this run would commit them.
 	pending []Read
 	// tx is nil unless the store is a [TxStore]. txState is set when the call has returned.
@@ -67,8 +67,8 @@ type observations struct {
 	queried []Read // the results of queries
 	// changed is the id of a document that the run saw in two versions.
 	changed string
-	// unconfirmed is true if an inherited document was read. Another replica may have changed it.
-	unconfirmed bool
+	// usedCache is true if an inherited document was read. Another replica may have changed it.
+	usedCache bool
 	// stateful is true after any read, protected or not.
 	stateful bool
 	// usedPending is true after a read of a pending document, and usedQuery after a query.
@@ -119,9 +119,9 @@ func (u *run) change(id string) Change {
 // replayable reports whether another run would repeat no claimed call.
 func (u *run) replayable() bool { return u.lease == nil || u.lease.ledger.State().Replayable }
 
-// lostImplicitly reports whether err is the failure of a condition that the engine derived from
+// failedReadCheck reports whether err is the failure of a condition that the engine derived from
 // the read set, or a conflict between transactions, as opposed to an ETag that the handler passed.
-func (u *run) lostImplicitly(err error) bool {
+func (u *run) failedReadCheck(err error) bool {
 	moved, ok := errors.AsType[*StateMovedError](err)
 	return ok && (u.tx != nil || hasRead(u.observed().reads, moved.Document) && u.change(moved.Document).ETag == "")
 }
@@ -177,7 +177,7 @@ func (u *run) storeError() error {
 	defer u.mu.Unlock()
 
 	for call, f := range u.failures {
-		if !f.cancelled && !call.blamesHandler(f.err) {
+		if !f.cancelled && !call.isHandlerFault(f.err) {
 			return f.err
 		}
 	}
@@ -256,7 +256,7 @@ func (u *run) footprint(res *result, home string) *turns.Footprint[Read] {
 	f := &turns.Footprint[Read]{Lost: res.cause == CauseStateMoved}
 
 	// Readers of one document get in each other's way only while they commit. If that is the
-	// smaller part of their time, being rebound costs less than taking turns.
+	// smaller part of their time, being newETags costs less than taking turns.
 	shares := !claims && res.cause == CauseCommitted && u.running > 2*u.committing
 	for _, read := range u.observed().reads {
 		if !shares || u.change(read.ID).ID != "" {
@@ -312,17 +312,17 @@ func (u *run) writeFailed(ctx context.Context, err error, runs int) *result {
 	return storeFailed(ctx, err, runs)
 }
 
-// lostUnasked reports whether the run failed a check that the engine added. The handler set no such
+// failedAddedCheck reports whether the run failed a check that the engine added. The handler set no such
 // condition, so callers of Process do not expect to retry it. u may be nil.
-func (u *run) lostUnasked(res *result) bool {
-	return res.cause == CauseStateMoved && u != nil && (u.lostImplicitly(res.err) || u.observed().unconfirmed)
+func (u *run) failedAddedCheck(res *result) bool {
+	return res.cause == CauseStateMoved && u != nil && (u.failedReadCheck(res.err) || u.observed().usedCache)
 }
 
 // forbidsRerun reports whether a claim in doubt needs an operator after its commit has lost a race.
 // A rollback for an outage is no race: like a lost connection, it is left to the policy.
 func (u *run) forbidsRerun(res *result) bool {
 	return u.pipeline.config.Claim.OnExpired == Intervene ||
-		u.calledWithoutOnce() && u.lostImplicitly(res.err) && !errors.Is(res.err, errTxAbandoned)
+		u.calledWithoutOnce() && u.failedReadCheck(res.err) && !errors.Is(res.err, errTxAbandoned)
 }
 
 // calledWithoutOnce reports whether a claimed run without steps has returned effects. Its call is

@@ -155,15 +155,15 @@ func (u *run) queryError() error {
 	defer u.mu.Unlock()
 
 	for call, f := range u.failures {
-		if !f.cancelled && call.blamesHandler(f.err) {
+		if !f.cancelled && call.isHandlerFault(f.err) {
 			return f.err
 		}
 	}
 	return nil
 }
 
-// blamesHandler reports whether err is from a query that the store is not at fault for.
-func (c handlerCall) blamesHandler(err error) bool { return c.query != "" && !isStoreError(err) }
+// isHandlerFault reports whether err is from a query that the store is not at fault for.
+func (c handlerCall) isHandlerFault(err error) bool { return c.query != "" && !isStoreError(err) }
 
 // protectQueried adds the query results that the handler changes to the read set. Protecting all of
 // them would cost a write each and still not prevent phantoms.

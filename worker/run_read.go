@@ -29,7 +29,7 @@ func (u *run) Read(ctx context.Context, id string) (State, error) {
 	u.keepTurn()
 
 	var err error
-	state, ok := u.inherit(id)
+	state, ok := u.readCached(id)
 	if !ok {
 		state, err = u.fetch(ctx, id)
 	}
@@ -56,17 +56,17 @@ func (u *run) Read(ctx context.Context, id string) (State, error) {
 	return state, err
 }
 
-// inherit serves the first read of a document from the previous commit, if that wrote it.
-func (u *run) inherit(id string) (State, bool) {
+// readCached serves the first read of a document from the previous commit, if that wrote it.
+func (u *run) readCached(id string) (State, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 
-	read, ok := findRead(u.inherited, id)
+	read, ok := findRead(u.cached, id)
 	if !ok || hasRead(u.seen.reads, id) {
 		return State{}, false
 	}
 
-	u.seen.unconfirmed = true
+	u.seen.usedCache = true
 	u.seen.stateful = true
 	return read.State, true
 }
@@ -154,12 +154,12 @@ func (u *run) tryRead(ctx context.Context, read func(context.Context) (cost, err
 
 // A run depends on the content that it read, and an ETag only stands for that. Cosmos DB validates
 // a read by writing the document, so every reader changes the ETag. If the content is still the
-// same, the run is rebound to the new ETag instead of being repeated. The commit validates all
+// same, the run is newETags to the new ETag instead of being repeated. The commit validates all
 // ETags together, so the run remains one that could have happened at that moment.
 
 const (
-	// maxRebinds bounds how often in a row a run is rebound. Each race lasts one round trip.
-	maxRebinds = 32
+	// maxETagRefreshes bounds how often in a row a run is newETags. Each race lasts one round trip.
+	maxETagRefreshes = 32
 	// maxConcurrentReads bounds the requests of one refresh.
 	maxConcurrentReads = 16
 )
@@ -194,7 +194,7 @@ func sameJSON(a, b []byte) bool {
 
 // refresh reads documents again, concurrently, because any of them may be written meanwhile. It
 // returns them with their current ETags, or a [StateMovedError] if one differs in more than that.
-func (u *run) refresh(ctx context.Context, reads []Read, spent *cost) (current []Read, rebound bool, err error) {
+func (u *run) refresh(ctx context.Context, reads []Read, spent *cost) (current []Read, newETags bool, err error) {
 	p, partition := u.pipeline, u.partition
 	states, errs := make([]State, len(reads)), make([]error, len(reads))
 
@@ -221,26 +221,26 @@ func (u *run) refresh(ctx context.Context, reads []Read, spent *cost) (current [
 		case errs[i] != nil && !errors.Is(errs[i], ErrNotFound):
 			return nil, false, errs[i]
 		case read.ETag == states[i].ETag:
-		case !sameState(read.State, states[i]), u.guards(read.ID):
+		case !sameState(read.State, states[i]), u.needsSameETag(read.ID):
 			return nil, false, &StateMovedError{Document: read.ID, Cause: errReadOutdated}
 		default:
 			current[i].ETag = states[i].ETag
-			rebound = true
+			newETags = true
 		}
 	}
-	return current, rebound, nil
+	return current, newETags, nil
 }
 
-// guards reports whether the run's write of a document has to conflict with any other, even if the
+// needsSameETag reports whether the run's write of a document has to conflict with any other, even if the
 // content stays the same: the handler passed an ETag, or may be protecting the results of a query.
-func (u *run) guards(id string) bool {
+func (u *run) needsSameETag(id string) bool {
 	c := u.change(id)
 	return c.ETag != "" || c.ID != "" && u.observed().usedQuery
 }
 
-// lostOnStoreDocument reports whether the commit failed on a document that the store added, such as
+// failedOnStoreDocument reports whether the commit failed on a document that the store added, such as
 // the fence of an expiring one. Other readers write that too, and a new run would not help.
-func (u *run) lostOnStoreDocument(res *result, reads []Read) bool {
+func (u *run) failedOnStoreDocument(res *result, reads []Read) bool {
 	moved, ok := errors.AsType[*StateMovedError](res.err)
 	return ok && !hasRead(reads, moved.Document) && u.change(moved.Document).ID == ""
 }
@@ -253,16 +253,16 @@ func (u *run) reread(ctx context.Context, res *result, spent *cost) error {
 		return nil
 	case seen.changed != "":
 		return &StateMovedError{Document: seen.changed, Cause: errReadOutdated}
-	case len(seen.reads) <= 1 && !seen.unconfirmed && !res.storeDecided():
+	case len(seen.reads) <= 1 && !seen.usedCache && !res.storeDecided():
 		return nil // one read from the primary is a consistent snapshot
 	}
 
 	// Equal content is not enough: two documents could take turns to differ while the other is
 	// read.
 	reads := seen.reads
-	for range maxRebinds {
-		current, rebound, err := u.refresh(ctx, reads, spent)
-		if err != nil || !rebound || len(reads) == 1 {
+	for range maxETagRefreshes {
+		current, newETags, err := u.refresh(ctx, reads, spent)
+		if err != nil || !newETags || len(reads) == 1 {
 			return err
 		}
 		reads = current

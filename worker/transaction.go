@@ -80,7 +80,7 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	p := t.pipeline
 	message, refusal := p.manifest.admitter().Admit(m)
 	if refusal != nil {
-		t.refuseOrExempt(m, h, refusal)
+		t.handleRefusal(m, h, refusal)
 		return
 	}
 
@@ -101,12 +101,12 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	t.need.unqueued = t.request
 }
 
-// refuseOrExempt starts the transaction of a message that admission has refused.
-func (t *transaction) refuseOrExempt(m *azservicebus.ReceivedMessage, h Handler, refusal *reason.Refusal) {
+// handleRefusal starts the transaction of a message that admission has refused.
+func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, refusal *reason.Refusal) {
 	var e *exemption
 	message, readable := t.pipeline.manifest.admitter().Decode(m)
 	if readable {
-		e = exempt(h, message, refusal)
+		e = newUnkeyedRun(h, message, refusal)
 	}
 	if e == nil {
 		t.result = *refused(refusal)
@@ -146,31 +146,31 @@ func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 	}
 
 	runs := t.runs
-	res := t.lookAndTry(ctx, g)
+	res := t.tryWithReruns(ctx, g)
 
 	if t.need.missed(res) {
 		t.need.inherit()
 		if t.stage.prepared() {
 			t.withdrawCommit()
 		}
-		res = t.lookAndTry(ctx, g)
+		res = t.tryWithReruns(ctx, g)
 	}
 
 	res = t.readReplay(ctx, g, res)
 	if t.runs == runs { // without a new run, the last failure is still the best explanation
-		res = res.after(&t.result)
+		res = res.withDetailOf(&t.result)
 	}
 	t.result = *res
 }
 
-// lookAndTry looks up the inbox record if necessary, and tries to commit. The result is not nil.
-func (t *transaction) lookAndTry(ctx context.Context, g consumer.Gate) *result {
-	res := t.lookFirst(ctx, g)
+// tryWithReruns looks up the inbox record if necessary, and tries to commit. The result is not nil.
+func (t *transaction) tryWithReruns(ctx context.Context, g consumer.Gate) *result {
+	res := t.lookUpBeforeRun(ctx, g)
 
 	for n := 1; res == nil; n++ {
 		res = t.try(ctx, g)
 		freed := res.handlerRetries() && t.run != nil && t.run.freedStep
-		if n < maxRunsPerPass && (freed || t.run.lostUnasked(res)) {
+		if n < maxRunsPerPass && (freed || t.run.failedAddedCheck(res)) {
 			res = nil
 		}
 	}
@@ -178,7 +178,7 @@ func (t *transaction) lookAndTry(ctx context.Context, g consumer.Gate) *result {
 }
 
 // interrupt stores why there is no next pass.
-func (t *transaction) interrupt(err error) { t.result = *denied(err).after(&t.result) }
+func (t *transaction) interrupt(err error) { t.result = *denied(err).withDetailOf(&t.result) }
 
 // turnAway stores the store's failure as the reason why there is no first pass.
 func (t *transaction) turnAway(ctx context.Context, err error) { t.result = *storeFailed(ctx, err, 0) }
@@ -186,10 +186,10 @@ func (t *transaction) turnAway(ctx context.Context, err error) { t.result = *sto
 // try commits at most one run, and then deals with its reads, late writes, its claim and its turn.
 func (t *transaction) try(ctx context.Context, g consumer.Gate) *result {
 	t.noteLateWrites()
-	res := t.transact(ctx, g)
+	res := t.runAndCreate(ctx, g)
 	t.endOpenTx(res)
-	res = t.confirm(ctx, g, res)
-	res = t.outlastLateWrites(ctx, g, res)
+	res = t.confirmReads(ctx, g, res)
+	res = t.awaitLateWrites(ctx, g, res)
 	res = t.concludeClaim(ctx, g, res)
 
 	// A claimed result keeps its turn through an outage, or the next message would overtake it.
@@ -199,9 +199,9 @@ func (t *transaction) try(ctx context.Context, g consumer.Gate) *result {
 	return res
 }
 
-// transact waits for the message's turn, runs the handler unless a commit is already prepared, and
+// runAndCreate waits for the message's turn, runs the handler unless a commit is already prepared, and
 // commits. While it waits, the message may be committed in another's group. The result is not nil.
-func (t *transaction) transact(ctx context.Context, g consumer.Gate) *result {
+func (t *transaction) runAndCreate(ctx context.Context, g consumer.Gate) *result {
 	if t.stage.prepared() {
 		if res := t.awaitPace(ctx, g); res != nil {
 			return res
@@ -210,13 +210,13 @@ func (t *transaction) transact(ctx context.Context, g consumer.Gate) *result {
 	}
 
 	// After a failed read, the next run waits for the store like any other store call.
-	needsStore := t.run != nil && t.run.storeFailed()
+	afterStoreFailure := t.run != nil && t.run.storeFailed()
 	if t.run != nil {
 		t.discardRun()
 	}
 
 	for place := t.joinQueue(); place != nil && t.turn == nil; {
-		call, res := awaitTurn(ctx, g, place, t.stage.prepared())
+		call, res := awaitCall(ctx, g, place, t.stage.prepared())
 		solo := false
 		switch call {
 		case turns.Run:
@@ -230,7 +230,7 @@ func (t *transaction) transact(ctx context.Context, g consumer.Gate) *result {
 		case turns.LookUp:
 			res = t.withStore(ctx, g, t.lookUp)
 		case turns.Follow:
-			res, solo = t.follow(ctx, g, place.Invitation(), needsStore)
+			res, solo = t.follow(ctx, g, place.Invitation(), afterStoreFailure)
 		}
 
 		if res != nil {
@@ -244,7 +244,7 @@ func (t *transaction) transact(ctx context.Context, g consumer.Gate) *result {
 		if res := t.awaitPace(ctx, g); res != nil {
 			return res
 		}
-		if res := t.claimAndRun(ctx, g, nil, needsStore); res != nil {
+		if res := t.runWhenAllowed(ctx, g, nil, afterStoreFailure); res != nil {
 			return res
 		}
 	}
@@ -328,7 +328,7 @@ func (t *transaction) unlessOverridden(
 	if found == none {
 		return res
 	}
-	return found.after(res)
+	return found.withDetailOf(res)
 }
 
 // hung reports whether a call that ignored its context is still running.
@@ -337,8 +337,8 @@ func (t *transaction) hung() bool { return t.stuck != nil && !supervise.Closed(t
 // mustHold reports whether giving up the transaction could leave the message in doubt.
 func (t *transaction) mustHold() bool { return t.lease != nil }
 
-// account adds the cost of a call, and notes if it is stuck.
-func (t *transaction) account(c cost, err error) {
+// recordCall adds the cost of a call, and notes if it is stuck.
+func (t *transaction) recordCall(c cost, err error) {
 	t.cost.add(c.calls, c.charge)
 	if stuck := supervise.Stuck(err); stuck != nil {
 		t.stuck = stuck

@@ -36,7 +36,7 @@ func (t *transaction) claim(ctx context.Context, g consumer.Gate) *result {
 
 	res := t.withStore(ctx, g, func(ctx context.Context) *result {
 		if t.stage != stageClaiming {
-			if res := t.revisit(ctx); res != nil {
+			if res := t.recheckEarlierLocation(ctx); res != nil {
 				return res
 			}
 			t.beginClaim(t.claimAfter(ClaimRecord{}), steps.History{})
@@ -68,7 +68,7 @@ func (t *transaction) claimAfter(earlier ClaimRecord) ClaimRecord {
 // stored, so the next pass repeats the same write.
 func (t *transaction) acquire(ctx context.Context) *result {
 	o, err := t.lease.savePaced(ctx)
-	t.accountLease()
+	t.recordLeaseUsage()
 
 	switch {
 	case err != nil:
@@ -136,7 +136,7 @@ func (t *transaction) consultReconciler(ctx context.Context, r Reconciler, judge
 	expired := judged.outcome.Existing
 
 	var reconciled []steps.Step // read only if the reconciler has returned
-	res := t.execute(ctx, HandlerFunc(func(ctx context.Context, m Message) (effects Effects, err error) {
+	res := t.callHandler(ctx, HandlerFunc(func(ctx context.Context, m Message) (effects Effects, err error) {
 		m.Claim.Origin = expired.Claim.Origin
 		effects, reconciled, err = consult(ctx, r, m, expired.history().Steps)
 		return effects, err
@@ -193,8 +193,8 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 	defer cancel(nil)
 	defer context.AfterFunc(l.lost, func() { cancel(ErrClaimLost) })()
 
-	res := t.execute(hctx, t.handler, nil)
-	t.accountLease()
+	res := t.callHandler(hctx, t.handler, nil)
+	t.recordLeaseUsage()
 	if l.lost.Err() != nil { // the other attempt decides
 		t.dropClaim()
 		return cmp.Or(res, &result{}).as(CauseInProgress, "", "")
@@ -294,9 +294,9 @@ func mayHaveActed(res *result) bool {
 	return isInDoubt(res.err) || mayHaveArrived(res.err)
 }
 
-// unclaimRecordless gives up the claim of a prepared run that asked for no record and has made no
+// releaseUnusedClaim gives up the claim of a prepared run that asked for no record and has made no
 // call. Completing the claim would store a record, and make the key's next message a conflict.
-func (t *transaction) unclaimRecordless(ctx context.Context, g consumer.Gate) *result {
+func (t *transaction) releaseUnusedClaim(ctx context.Context, g consumer.Gate) *result {
 	if t.lease == nil || !t.run.effects.withoutRecord || !t.lease.ledger.State().Empty() {
 		return nil
 	}
@@ -306,7 +306,7 @@ func (t *transaction) unclaimRecordless(ctx context.Context, g consumer.Gate) *r
 	if res != nil {
 		return res
 	}
-	return t.accept(ctx, t.run.effects)
+	return t.validateAndPrepare(ctx, t.run.effects)
 }
 
 // concludeClaim deals with the claim after a run. It returns res or what overrides it.
@@ -348,7 +348,7 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 	case !t.stage.prepared() && (res.handlerRetries() || res.cause == CauseUncertain || res.cause == CauseStateMoved):
 		// A copy of the message may be faster than the retry.
 		release := func(ctx context.Context) *result { return t.release(ctx, res, t.ending(res)) }
-		return t.withStore(ctx, g, release).after(res)
+		return t.withStore(ctx, g, release).withDetailOf(res)
 	}
 	return res
 }
@@ -359,9 +359,9 @@ func (t *transaction) recordIgnored(ctx context.Context, g consumer.Gate, ignore
 		t.run.warnOfStepsInDoubt(ctx, &t.commit)
 	}
 
-	t.commit.Reads = nil // confirm has checked them
+	t.commit.Reads = nil // confirmReads has checked them
 	t.prepare(Effects{ignored: ignored.reason}, nil)
-	return t.withStore(ctx, g, t.write)
+	return t.withStore(ctx, g, t.writeAndJudge)
 }
 
 // release ends a claim that led to no commit. It returns res, which may be nil, or the failure that
@@ -373,7 +373,7 @@ func (t *transaction) release(ctx context.Context, res *result, how ending) *res
 		return res
 	}
 
-	t.accountLease()
+	t.recordLeaseUsage()
 	if res == nil || classify(err).outage() {
 		return storeFailed(ctx, err, t.runs)
 	}
@@ -394,8 +394,8 @@ func (t *transaction) ending(res *result) ending {
 	}
 }
 
-// accountLease moves the lease's store usage to the transaction.
-func (t *transaction) accountLease() {
+// recordLeaseUsage moves the lease's store usage to the transaction.
+func (t *transaction) recordLeaseUsage() {
 	spent, stuck := t.lease.takeUsage()
 	t.cost.add(spent.calls, spent.charge)
 	if stuck != nil && !t.hung() {

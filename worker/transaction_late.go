@@ -16,7 +16,7 @@ import (
 //
 // Occupying the inbox record would stop them sooner, but not every container has room for one, not
 // every role can replace it later, and it would stay behind for a message that stores nothing. Only
-// a TxStore does that: see [transaction.stopInheritedWrites].
+// a TxStore does that: see [transaction.stopEarlierWrites].
 
 // firstLateLookup and maxLateLookup bound the pause between lookups for a late write.
 const (
@@ -31,30 +31,30 @@ func (t *transaction) writeMayLand() bool { return t.pipeline.lateWrites.mayLand
 // result is known.
 func (t *transaction) noteLateWrites() { t.raced = t.raced || t.writeMayLand() }
 
-// outlastLateWrites holds back a result that gives up on the message until no write can commit it
+// awaitLateWrites holds back a result that gives up on the message until no write can commit it
 // any more. It returns res or what overrides it.
-func (t *transaction) outlastLateWrites(ctx context.Context, g consumer.Gate, res *result) *result {
+func (t *transaction) awaitLateWrites(ctx context.Context, g consumer.Gate, res *result) *result {
 	if res.cause == CauseCommitted {
 		return res
 	}
 
 	t.noteLateWrites()
 	switch {
-	case !t.givesUp(res), !t.raced && (t.lease != nil || t.inheritedUntil(res).IsZero()):
+	case !t.givesUp(res), !t.raced && (t.lease != nil || t.earlierWriteDeadline(res).IsZero()):
 		return res
 	case t.lease != nil:
 		return t.unlessOverridden(ctx, g, res, t.renewClaim)
 	}
 
-	if settled := t.stopInheritedWrites(ctx, g, res); settled != nil {
+	if settled := t.stopEarlierWrites(ctx, g, res); settled != nil {
 		return settled
 	}
 
 	for pause := firstLateLookup; ; pause = min(2*pause, maxLateLookup) {
 		// The lookup comes second, or it could miss a write that lands just in time.
-		mayLand := t.writeMayLand() || time.Now().Before(t.inheritedUntil(res))
+		mayLand := t.writeMayLand() || time.Now().Before(t.earlierWriteDeadline(res))
 		found := t.unlessOverridden(ctx, g, res, t.lookForLateWrite)
-		if found.storeRefused() && res.storeRefused() {
+		if found.failedInStore() && res.failedInStore() {
 			found = res // the write's failure explains more than the lookup's
 		}
 		if !mayLand || !t.givesUp(found) {
@@ -63,7 +63,7 @@ func (t *transaction) outlastLateWrites(ctx context.Context, g consumer.Gate, re
 
 		t.endTurn(res)
 		if err := g.Sleep(ctx, pause); err != nil {
-			return denied(err).after(res)
+			return denied(err).withDetailOf(res)
 		}
 	}
 }
@@ -79,9 +79,9 @@ func (t *transaction) givesUp(res *result) bool {
 	return retried && int64(t.message.DeliveryCount) >= int64(t.pipeline.config.MaxDeliveryCount)
 }
 
-// inheritedUntil returns when a write of an earlier delivery, of which nothing is known, can no
+// earlierWriteDeadline returns when a write of an earlier delivery, of which nothing is known, can no
 // longer contradict res. It is zero if there can be none.
-func (t *transaction) inheritedUntil(res *result) time.Time {
+func (t *transaction) earlierWriteDeadline(res *result) time.Time {
 	// A message that fails on its last delivery has had its retries for far longer than the
 	// horizon.
 	if t.lockedAt.IsZero() || t.message.DeliveryCount <= 1 || !res.declines() || res.reason == reason.UnknownType {
@@ -90,10 +90,10 @@ func (t *transaction) inheritedUntil(res *result) time.Time {
 	return t.lockedAt.Add(lateWriteHorizon)
 }
 
-// outlastMigration waits until no write under replaced settings can land any more. The commit would
+// awaitMigrationWrites waits until no write under replaced settings can land any more. The commit would
 // not collide with it. Only a message that may have run before needs to wait, and claims have a
 // record in the way already.
-func (t *transaction) outlastMigration(ctx context.Context, g consumer.Gate) *result {
+func (t *transaction) awaitMigrationWrites(ctx context.Context, g consumer.Gate) *result {
 	// The end of a session counts no delivery.
 	redelivered := !t.lockedAt.IsZero() && (t.message.DeliveryCount > 1 || t.pipeline.config.Sessions)
 	wait := t.locator.earlierWritesLeft()
@@ -107,9 +107,9 @@ func (t *transaction) outlastMigration(ctx context.Context, g consumer.Gate) *re
 	return nil
 }
 
-// lookForLateWrite is [transaction.lookAfter], but also finds the record of [arrival.fenced].
+// lookForLateWrite is [transaction.lookUpAfterRun], but also finds the record of [arrival.commitToWrite].
 func (t *transaction) lookForLateWrite(ctx context.Context, res *result) *result {
-	if c := t.fenced(); c.DocumentID != t.commit.DocumentID {
+	if c := t.commitToWrite(); c.DocumentID != t.commit.DocumentID {
 		record, err := t.pipeline.find(ctx, c.Partition, c.DocumentID)
 		switch {
 		case err == nil:
@@ -118,14 +118,14 @@ func (t *transaction) lookForLateWrite(ctx context.Context, res *result) *result
 			return storeFailed(ctx, err, t.runs)
 		}
 	}
-	return t.lookAfter(ctx, res)
+	return t.lookUpAfterRun(ctx, res)
 }
 
 // renewClaim spares a claimed message the wait: every earlier write depends on the claim's ETag. It
 // returns res, or judges the record in the claim's place.
 func (t *transaction) renewClaim(ctx context.Context, res *result) *result {
 	o, err := t.lease.save(ctx)
-	t.accountLease()
+	t.recordLeaseUsage()
 
 	switch {
 	case err != nil:

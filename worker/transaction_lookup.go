@@ -11,14 +11,14 @@ import (
 // collide with its record, so a lookup usually only spares a run. It is required where nothing
 // collides: if the record may be at an earlier location, or if the run commits nothing.
 
-// lookFirst looks up the inbox record if the message may be committed, so that the handler does not
+// lookUpBeforeRun looks up the inbox record if the message may be committed, so that the handler does not
 // run again. It may miss a concurrent commit; the atomic commit is what prevents duplicates.
-func (t *transaction) lookFirst(ctx context.Context, g consumer.Gate) *result {
+func (t *transaction) lookUpBeforeRun(ctx context.Context, g consumer.Gate) *result {
 	first, recheck := t.stage == stageAdmitted, t.recheck
 	t.recheck = false
 
 	if first {
-		if res := t.outlastMigration(ctx, g); res != nil {
+		if res := t.awaitMigrationWrites(ctx, g); res != nil {
 			return res
 		}
 	}
@@ -27,7 +27,7 @@ func (t *transaction) lookFirst(ctx context.Context, g consumer.Gate) *result {
 	// inbox record would not collide with a claim.
 	var res *result
 	switch {
-	case first && (t.alwaysLooks() || t.mayRepeat || t.need.callsNothing && t.retriedByOperator()):
+	case first && (t.alwaysLooksUp() || t.mayRepeat || t.need.callsNothing && t.retriedByOperator()):
 		res = t.withStore(ctx, g, t.lookUp)
 	case recheck && !t.mustHold() && !t.stage.prepared():
 		res = t.withStore(ctx, g, t.lookForCommit)
@@ -52,7 +52,7 @@ func (t *transaction) lookForCommit(ctx context.Context) *result {
 // lookUp judges the message by its inbox record, if it has one.
 func (t *transaction) lookUp(ctx context.Context) *result {
 	from := t.location()
-	away := t.locator.away(from)
+	away := t.locator.isEarlier(from)
 	if away {
 		t.relocate(t.locator.home)
 	}
@@ -63,9 +63,9 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 		if record.Claim != nil { // only a claimed message returns home if the claim is released
 			t.need.inherit()
 		}
-		if record.Claim != nil && t.locator.strands(*earlier) {
+		if record.Claim != nil && t.locator.forbidsRunAt(*earlier) {
 			res := newClaimMove(&t.arrival, earlier.location, record, &t.cost).run(ctx)
-			if res != nil && !overtaken(res, record) {
+			if res != nil && !committedDuringMove(res, record) {
 				return res
 			}
 			return t.lookUp(ctx)
@@ -78,7 +78,7 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 	// too.
 	switch {
 	case err == nil:
-		if res := t.judgeFound(record); res != nil && (earlier != nil || !t.leftToRun(record, res.judgement)) {
+		if res := t.judgeFound(record); res != nil && (earlier != nil || !t.mustRunDespite(record, res.judgement)) {
 			return res
 		}
 	case !errors.Is(err, ErrNotFound) && (classify(err).outage() || t.locator.mayMissRecord()):
@@ -90,34 +90,34 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 	return nil
 }
 
-// overtaken reports whether other content was committed in place of a claim while it was moved.
+// committedDuringMove reports whether other content was committed in place of a claim while it was moved.
 // That may be another message, which only a new lookup can tell.
-func overtaken(res *result, claim Record) bool {
+func committedDuringMove(res *result, claim Record) bool {
 	existing := res.outcome.Existing
 	return res.judgement == Conflict && existing.Claim == nil && existing.DocumentID == claim.DocumentID
 }
 
-// leftToRun reports whether another message's record must not decide before the handler runs. The
+// mustRunDespite reports whether another message's record must not decide before the handler runs. The
 // handler may return WithoutRecord, which compares no keys; any other commit collides with the
 // record. A lookup that only some deliveries make would otherwise change the outcome.
-func (t *transaction) leftToRun(record Record, j Judgement) bool {
+func (t *transaction) mustRunDespite(record Record, j Judgement) bool {
 	switch {
 	case record.Claim != nil, j != Duplicate && j != Conflict:
 		return false
 	case record.ReusableKey:
 		return true
 	}
-	return j == Conflict && !t.alwaysLooks()
+	return j == Conflict && !t.alwaysLooksUp()
 }
 
-// alwaysLooks reports whether even the message's first delivery is looked up.
-func (t *transaction) alwaysLooks() bool {
+// alwaysLooksUp reports whether even the message's first delivery is looked up.
+func (t *transaction) alwaysLooksUp() bool {
 	return t.pipeline.config.LookFirst || t.locator.mayMissRecord()
 }
 
-// lookAfter looks up the inbox record after a run that committed nothing. A handler may reject a
+// lookUpAfterRun looks up the inbox record after a run that committed nothing. A handler may reject a
 // repeated message because of its own earlier effects, so a record overrides the run's result.
-func (t *transaction) lookAfter(ctx context.Context, res *result) *result {
+func (t *transaction) lookUpAfterRun(ctx context.Context, res *result) *result {
 	record, err := t.find(ctx)
 	switch {
 	case err == nil:
@@ -142,11 +142,11 @@ func (t *transaction) judgeFound(record Record) *result {
 	return t.judge(Outcome{Existing: &record})
 }
 
-// revisit judges the record at an earlier location before a claim, or returns home if it is gone.
+// recheckEarlierLocation judges the record at an earlier location before a claim, or returns home if it is gone.
 // Copies see a released claim as absent and commit under the current settings, so a claim is never
 // begun there: an existing one is only taken over.
-func (t *transaction) revisit(ctx context.Context) *result {
-	for t.locator.away(t.location()) {
+func (t *transaction) recheckEarlierLocation(ctx context.Context) *result {
+	for t.locator.isEarlier(t.location()) {
 		record, err := t.find(ctx)
 		switch {
 		case err == nil && !record.ordinary():

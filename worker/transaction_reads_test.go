@@ -49,7 +49,7 @@ func (b *bank) amongReaders(f func(), ids ...string) {
 	f()
 }
 
-func TestRebind_SlowRunAmongReadersRunsOnce(t *testing.T) {
+func TestRefreshETags_SlowRunAmongReadersRunsOnce(t *testing.T) {
 	t.Parallel()
 
 	slowly := func(effects worker.Effects, err error) worker.HandlerFunc {
@@ -108,7 +108,7 @@ func TestRebind_SlowRunAmongReadersRunsOnce(t *testing.T) {
 	}
 }
 
-func TestRebind_ReadersOfAFenceCauseNoRun(t *testing.T) {
+func TestRefreshETags_ReadersOfAFenceCauseNoRun(t *testing.T) {
 	t.Parallel()
 
 	withBank(t, func(b *bank) {
@@ -130,7 +130,7 @@ func TestRebind_ReadersOfAFenceCauseNoRun(t *testing.T) {
 	})
 }
 
-func TestRebind_ChangedStateStillRunsAgain(t *testing.T) {
+func TestRefreshETags_ChangedStateStillRunsAgain(t *testing.T) {
 	t.Parallel()
 
 	expiring := worker.Upsert("settings", []byte(`{"n":9007199254740993,"ttl":100}`))
@@ -156,7 +156,7 @@ func TestRebind_ChangedStateStillRunsAgain(t *testing.T) {
 	}
 }
 
-func TestRebind_WriteAfterTheRereadIsNotLost(t *testing.T) {
+func TestRefreshETags_WriteAfterTheRereadIsNotLost(t *testing.T) {
 	t.Parallel()
 
 	withBank(t, func(b *bank) {
@@ -172,7 +172,7 @@ func TestRebind_WriteAfterTheRereadIsNotLost(t *testing.T) {
 	})
 }
 
-func TestRebind_GuardOfAQueryStillConflicts(t *testing.T) {
+func TestRefreshETags_GuardOfAQueryStillConflicts(t *testing.T) {
 	t.Parallel()
 
 	withBank(t, func(b *bank) {
@@ -212,7 +212,7 @@ func (s *flippingStore) Read(ctx context.Context, partition, id string) (worker.
 	return s.Store.Read(ctx, partition, id)
 }
 
-func TestRebind_RejectionNeedsStateThatExisted(t *testing.T) {
+func TestRefreshETags_RejectionNeedsStateThatExisted(t *testing.T) {
 	t.Parallel()
 
 	withBank(t, func(b *bank) {
@@ -232,7 +232,7 @@ func TestRebind_RejectionNeedsStateThatExisted(t *testing.T) {
 	})
 }
 
-func TestRebind_InheritedReadMayBeFormattedOtherwise(t *testing.T) {
+func TestRefreshETags_CachedReadMayBeFormattedOtherwise(t *testing.T) {
 	t.Parallel()
 
 	withBank(t, func(b *bank) {
@@ -250,7 +250,7 @@ func TestRebind_InheritedReadMayBeFormattedOtherwise(t *testing.T) {
 	})
 }
 
-func TestRebind_SlowReadersRunSideBySide(t *testing.T) {
+func TestRefreshETags_SlowReadersRunSideBySide(t *testing.T) {
 	t.Parallel()
 
 	withBank(t, func(b *bank) {

@@ -13,16 +13,16 @@ import (
 // and may hide any of them in what it returns. Its effects are prepared only if no failed store
 // call could explain them.
 
-// claimAndRun claims the message if claims are on, and runs the handler. Without a result, a commit
-// is prepared. pending is as in [transaction.beginRun], and needsStore makes the run a store step.
-func (t *transaction) claimAndRun(ctx context.Context, g consumer.Gate, pending []Read, needsStore bool) *result {
+// runWhenAllowed claims the message if claims are on, and runs the handler. Without a result, a commit
+// is prepared. pending is as in [transaction.beginRun], and afterStoreFailure makes the run a store step.
+func (t *transaction) runWhenAllowed(ctx context.Context, g consumer.Gate, pending []Read, afterStoreFailure bool) *result {
 	// Claiming inside the gate avoids holding a claim through a downstream outage.
 	var res *result
 	err := g.Handler(ctx, func() {
 		res = t.claim(ctx, g)
 		switch {
 		case res != nil, t.stage.prepared():
-		case needsStore:
+		case afterStoreFailure:
 			res = t.withStore(ctx, rerunGate{g}, func(ctx context.Context) *result {
 				return t.runHandler(ctx, pending)
 			})
@@ -37,7 +37,7 @@ func (t *transaction) claimAndRun(ctx context.Context, g consumer.Gate, pending 
 	case res != nil:
 		return res
 	}
-	return t.unclaimRecordless(ctx, g)
+	return t.releaseUnusedClaim(ctx, g)
 }
 
 func (t *transaction) runHandler(ctx context.Context, pending []Read) *result {
@@ -49,11 +49,11 @@ func (t *transaction) runHandler(ctx context.Context, pending []Read) *result {
 	if t.lease != nil {
 		return t.runClaimed(ctx)
 	}
-	return t.execute(ctx, t.handler, pending)
+	return t.callHandler(ctx, t.handler, pending)
 }
 
-// execute calls h in a new run. Without a result, a commit is prepared.
-func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) (res *result) {
+// callHandler calls h in a new run. Without a result, a commit is prepared.
+func (t *transaction) callHandler(ctx context.Context, h Handler, pending []Read) (res *result) {
 	if t.beforeRun != nil {
 		t.beforeRun(ctx)
 	}
@@ -87,7 +87,7 @@ func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) (r
 	p.escapes.check(ctx, t.message, u)
 
 	seen := u.observed()
-	t.account(seen.cost, u.err)
+	t.recordCall(seen.cost, u.err)
 	t.setRoute(seen.route)
 	t.commit.Reads = seen.reads
 
@@ -109,11 +109,11 @@ func (t *transaction) execute(ctx context.Context, h Handler, pending []Read) (r
 	case unreadErr != nil:
 		return handlerFailed(ctx, unreadErr, t.runs)
 	}
-	return t.accept(ctx, u.effects)
+	return t.validateAndPrepare(ctx, u.effects)
 }
 
-// accept validates effects. Without a result, their commit is prepared.
-func (t *transaction) accept(ctx context.Context, effects Effects) *result {
+// validateAndPrepare validates effects. Without a result, their commit is prepared.
+func (t *transaction) validateAndPrepare(ctx context.Context, effects Effects) *result {
 	var messages []Sending
 	err := checkEffects(effects)
 	if t.pipeline.txs != nil && errors.Is(err, errNoEffect) {

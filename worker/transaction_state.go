@@ -122,7 +122,7 @@ func (t *transaction) beginRun(pending []Read) *run {
 		callsNothing: t.need.callsNothing,
 	}
 	if t.turn != nil {
-		t.run.inherited = t.turn.Inherited()
+		t.run.cached = t.turn.Cached()
 	}
 	return t.run
 }
@@ -183,6 +183,6 @@ func (t *transaction) dropClaim() {
 
 func (t *transaction) forgetLease() {
 	t.lease.stopRenewing()
-	t.accountLease()
+	t.recordLeaseUsage()
 	t.lease = nil
 }

@@ -33,9 +33,9 @@ func (t *transaction) joinQueue() *turn {
 	return p.turns.Join(partition, t.commit.DocumentID)
 }
 
-// awaitTurn waits until the message is called to run, to follow or to look up its record.
+// awaitCall waits until the message is called to run, to follow or to look up its record.
 // Shutdown does not end the wait of a prepared commit.
-func awaitTurn(ctx context.Context, g consumer.Gate, place *turn, prepared bool) (turns.Call, *result) {
+func awaitCall(ctx context.Context, g consumer.Gate, place *turn, prepared bool) (turns.Call, *result) {
 	wait := consumer.Gate.Queue
 	if prepared {
 		wait = consumer.Gate.Await
@@ -88,7 +88,7 @@ func (t *transaction) commitWithFollowers(ctx context.Context, g consumer.Gate) 
 		res = t.withStore(ctx, g, func(ctx context.Context) *result {
 			group, outcome, err := ga.write(ctx, p, t.commit.PartitionKey())
 			written = group
-			t.account(cost{outcome.Calls, written.charge}, err)
+			t.recordCall(cost{outcome.Calls, written.charge}, err)
 			if !written.Committed {
 				return nil
 			}
@@ -122,9 +122,9 @@ func (t *transaction) follow(
 	ctx context.Context,
 	g consumer.Gate,
 	in *invitation,
-	needsStore bool,
+	afterStoreFailure bool,
 ) (res *result, solo bool) {
-	res = t.claimAndRun(ctx, g, in.pending, needsStore)
+	res = t.runWhenAllowed(ctx, g, in.pending, afterStoreFailure)
 
 	var offer *Commit
 	if res == nil && t.canJoin() {
@@ -182,7 +182,7 @@ func (t *transaction) confirmByGroup(ctx context.Context, g consumer.Gate, in *i
 	outside := func(read Read) bool { return !hasRead(in.pending, read.ID) }
 	if !seen.usedQuery && !slices.ContainsFunc(seen.reads, outside) {
 		if stopped := await(ctx, g, in.done); stopped != nil {
-			return stopped.after(res)
+			return stopped.withDetailOf(res)
 		}
 		t.run.validated = in.result.Committed
 	}

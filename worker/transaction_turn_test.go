@@ -22,7 +22,7 @@ func TestTurns_HotDocumentRunsOncePerMessage(t *testing.T) {
 		b.requireBalance("a", 100)
 
 		batches := b.env.Services.History.Count(func(e history.Event) bool { return e.Op == history.ExecuteBatch })
-		require.Less(b, batches, 125, "most runs inherit the previous write instead of reading")
+		require.Less(b, batches, 125, "most runs reuse the previous write instead of reading")
 	})
 }
 
@@ -38,7 +38,7 @@ func TestTurns_DisjointDocumentsRunConcurrently(t *testing.T) {
 	})
 }
 
-func TestTurns_InheritedReadIsConfirmed(t *testing.T) {
+func TestTurns_CachedReadIsConfirmed(t *testing.T) {
 	withBank(t, func(b *bank) {
 		b.write(setBalance("a", 20))
 		p := b.replica(booking(-10))
@@ -80,7 +80,7 @@ func TestTurns_SlowRunAndCancelledWaiterDoNotBlock(t *testing.T) {
 	})
 }
 
-// A replica whose runs always inherited its last commit would leave no gap in which the other's
+// A replica whose runs always reused its last commit would leave no gap in which the other's
 // read is still current at its commit.
 func TestTurns_ReplicasShareHotDocument(t *testing.T) {
 	t.Parallel()

@@ -17,9 +17,9 @@ import (
 // whose locks other runs may be waiting for. An open one therefore never outlives a try, and its
 // commit is never repeated: the handler runs again instead.
 
-// txPatience is how long an open transaction waits for permission to commit. The message that has
+// maxTxWait is how long an open transaction waits for permission to commit. The message that has
 // the permission may be waiting for its locks.
-const txPatience = time.Second
+const maxTxWait = time.Second
 
 var errTxAbandoned = errors.New("the transaction was rolled back while the worker waited for the store")
 
@@ -93,14 +93,14 @@ func (t *transaction) finishTx(ctx context.Context, u *run) *result {
 
 // commitOpenTx makes the only attempt to commit an open transaction. The result is not nil.
 func (t *transaction) commitOpenTx(ctx context.Context, g consumer.Gate) *result {
-	patience := time.AfterFunc(txPatience, t.run.tx.Close)
+	patience := time.AfterFunc(maxTxWait, t.run.tx.Close)
 	defer patience.Stop()
 
 	return t.withStore(ctx, g, func(ctx context.Context) *result {
 		if !patience.Stop() {
 			return storeFailed(ctx, &StateMovedError{Cause: errTxAbandoned}, t.runs)
 		}
-		return t.write(ctx)
+		return t.writeAndJudge(ctx)
 	})
 }
 
@@ -117,15 +117,15 @@ func (t *transaction) endOpenTx(res *result) {
 	}
 }
 
-// stopInheritedWrites spares a redelivery in a [TxStore] the wait for an earlier delivery's write.
+// stopEarlierWrites spares a redelivery in a [TxStore] the wait for an earlier delivery's write.
 // It returns res or what overrides it, or nil if the message has to wait.
 //
 // That the run has held the key is not enough: a commit of queued statements holds nothing until it
 // arrives. A released claim counts as no record, but any write that was sent before collides with
 // it. It does not stop a call that is still going on, so this process's writes are waited for.
-func (t *transaction) stopInheritedWrites(ctx context.Context, g consumer.Gate, res *result) *result {
+func (t *transaction) stopEarlierWrites(ctx context.Context, g consumer.Gate, res *result) *result {
 	p := t.pipeline
-	if p.txs == nil || t.writeMayLand() || !time.Now().Before(t.inheritedUntil(res)) {
+	if p.txs == nil || t.writeMayLand() || !time.Now().Before(t.earlierWriteDeadline(res)) {
 		return nil
 	}
 
@@ -137,7 +137,7 @@ func (t *transaction) stopInheritedWrites(ctx context.Context, g consumer.Gate, 
 	stopped := false
 	found := t.unlessOverridden(ctx, g, res, func(ctx context.Context, none *result) *result {
 		o, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) { return p.store.Claim(ctx, c) })
-		t.account(cost{o.Calls, o.Charge}, err)
+		t.recordCall(cost{o.Calls, o.Charge}, err)
 		if err != nil {
 			return storeFailed(ctx, err, t.runs)
 		}
@@ -146,7 +146,7 @@ func (t *transaction) stopInheritedWrites(ctx context.Context, g consumer.Gate, 
 		return none
 	})
 
-	if found == res && !stopped || found != res && found.storeRefused() { // the lookup decides
+	if found == res && !stopped || found != res && found.failedInStore() { // the lookup decides
 		return nil
 	}
 	return found

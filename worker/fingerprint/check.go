@@ -64,7 +64,7 @@ func Check(body []byte, depth int) error {
 	defer c.release()
 
 	c.validateOnly = true
-	return c.admit(nil, depth)
+	return c.runAndRemember(nil, depth)
 }
 
 // locateProblem locates the first problem other than a duplicate name. It returns nil if there is

@@ -118,7 +118,7 @@ func (h *Hasher) canonical(c *canonicaliser, depth int) (text []byte, leaves int
 		return c.text, 1, nil
 	}
 
-	if err := c.admit(h.sel, depth); err != nil {
+	if err := c.runAndRemember(h.sel, depth); err != nil {
 		return nil, 0, err
 	}
 	if len(h.parameters.Only) == 0 {

@@ -11,11 +11,11 @@ const (
 	GroupWindow = 50 * time.Millisecond
 	// maxGroupSize leaves each member three of the 100 operations of a Cosmos DB batch.
 	maxGroupSize = 32
-	// maxGroupPenalty is the number of halvings that reduce a group to its leader.
-	maxGroupPenalty = 5
-	// screenFor is how long a partition's waiting messages are looked up after a duplicate has
+	// maxGroupHalvings is the number of halvings that reduce a group to its leader.
+	maxGroupHalvings = 5
+	// lookUpFor is how long a partition's waiting messages are looked up after a duplicate has
 	// failed a group. The lookups run concurrently, whereas failed groups hold up the partition.
-	screenFor = time.Minute
+	lookUpFor = time.Minute
 )
 
 // MayLead reports whether the running message could invite a follower.
@@ -49,7 +49,7 @@ func (t *Turn[D, I]) Invitation() I { return t.invitation }
 func (t *Turn[D, I]) nextFollower(members []string) *Turn[D, I] {
 	q := t.queue
 	serial := q.running == 1 && t.table.limit(q) == 1
-	if !serial || len(members) >= maxGroupSize>>q.groupPenalty || time.Since(t.began) >= GroupWindow {
+	if !serial || len(members) >= maxGroupSize>>q.groupHalvings || time.Since(t.began) >= GroupWindow {
 		return nil
 	}
 
@@ -77,23 +77,23 @@ func (t *Turn[D, I]) RecordGroup(members []string, write GroupWrite) {
 	// a race with another replica. The leader's own commit takes one of these halvings back.
 	q := t.queue
 	if !write.Committed {
-		q.groupPenalty = min(q.groupPenalty+2, maxGroupPenalty)
+		q.groupHalvings = min(q.groupHalvings+2, maxGroupHalvings)
 	}
 
-	screenAll := write.Duplicate && !q.screening()
-	if screenAll {
-		q.screenUntil = time.Now().Add(screenFor)
+	lookUpAll := write.Duplicate && !q.lookingUp()
+	if lookUpAll {
+		q.lookUpUntil = time.Now().Add(lookUpFor)
 	}
 
 	for _, w := range q.waiting {
-		if w.call == wait && (screenAll || write.Committed && slices.Contains(members, w.id)) {
+		if w.call == wait && (lookUpAll || write.Committed && slices.Contains(members, w.id)) {
 			w.wakeFor(LookUp)
 		}
 	}
 }
 
-// screening reports whether messages look up their inbox records while they wait.
-func (q *queue[D, I]) screening() bool { return time.Now().Before(q.screenUntil) }
+// lookingUp reports whether messages look up their inbox records while they wait.
+func (q *queue[D, I]) lookingUp() bool { return time.Now().Before(q.lookUpUntil) }
 
 // Resume makes the message wait again after a [Follow] or [LookUp] call. If solo is true, it gets
 // no further invitations.
@@ -105,5 +105,5 @@ func (t *Turn[D, I]) Resume(solo bool) {
 	t.call = wait
 	t.invitation = none
 	t.solo = t.solo || solo
-	t.queue.admit(t.table.limit(t.queue))
+	t.queue.startTurns(t.table.limit(t.queue))
 }

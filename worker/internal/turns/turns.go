@@ -15,9 +15,9 @@ import (
 const (
 	// history is how many read sets a run is compared with to detect contention.
 	history = 4
-	// maxInherited is how many consecutive runs may skip their read. Without an occasional gap
+	// maxCachedRuns is how many consecutive runs may skip their read. Without an occasional gap
 	// between commits, another replica's read would always be outdated by the time it commits.
-	maxInherited = 7
+	maxCachedRuns = 7
 )
 
 // A Table holds the queues of the partitions that have messages in flight. D is a document that one
@@ -33,15 +33,15 @@ type Table[D, I any] struct {
 
 // A queue is the state of one partition.
 type queue[D, I any] struct {
-	running int
-	waiting []*Turn[D, I]
-	calm    int        // runs without overlap, halved by each overlap
-	recent  [][]string // the last read sets
-	written []D        // by the last commit
-	streak  int        // consecutive runs that inherited it
+	running         int
+	waiting         []*Turn[D, I]
+	independentRuns int        // runs without overlap, halved by each overlap
+	recent          [][]string // the last read sets
+	written         []D        // by the last commit
+	cachedRuns      int        // consecutive runs that cached it
 
-	groupPenalty int // how often the maximum group size is halved
-	screenUntil  time.Time
+	groupHalvings int // how often the maximum group size is halved
+	lookUpUntil   time.Time
 }
 
 // A Call is what a waiting message is woken to do. After Follow and LookUp, which only group commit
@@ -72,7 +72,7 @@ type Turn[D, I any] struct {
 	solo       bool // true once the message has failed to join a group
 	yielded    bool // see [Turn.Yield]
 	began      time.Time
-	inherited  []D
+	cached     []D
 	deadline   *time.Timer
 	left       bool
 }
@@ -113,12 +113,12 @@ func (tb *Table[D, I]) Join(partition, id string) *Turn[D, I] {
 	}
 
 	t := &Turn[D, I]{table: tb, queue: q, partition: partition, id: id, wake: make(chan struct{}, 1)}
-	if q.screening() {
+	if q.lookingUp() {
 		t.wakeFor(LookUp)
 	}
 
 	q.waiting = append(q.waiting, t)
-	q.admit(tb.limit(q))
+	q.startTurns(tb.limit(q))
 	return t
 }
 
@@ -126,7 +126,7 @@ func (tb *Table[D, I]) limit(q *queue[D, I]) int {
 	if tb.exclusive.Load() {
 		return 1
 	}
-	return max(1, q.calm-history+1)
+	return max(1, q.independentRuns-history+1)
 }
 
 // Ready receives one value for each call.
@@ -135,8 +135,8 @@ func (t *Turn[D, I]) Ready() <-chan struct{} { return t.wake }
 // Call returns the call that [Turn.Ready] has announced.
 func (t *Turn[D, I]) Call() Call { return t.call }
 
-// Inherited returns the documents as the preceding run committed them, or nil.
-func (t *Turn[D, I]) Inherited() []D { return t.inherited }
+// Cached returns the documents as the preceding run committed them, or nil.
+func (t *Turn[D, I]) Cached() []D { return t.cached }
 
 // Yield answers the call [Run] by waiting again, behind every message that has not yielded, even
 // one that joins later. It returns false, and keeps the turn, if the message has yielded before.
@@ -151,10 +151,10 @@ func (t *Turn[D, I]) Yield() bool {
 
 	t.yielded = true
 	t.call = wait
-	t.inherited = nil
+	t.cached = nil
 	q.running--
 	q.waiting = append(q.waiting, t)
-	q.admit(tb.limit(q))
+	q.startTurns(tb.limit(q))
 	return true
 }
 
@@ -209,7 +209,7 @@ func (t *Turn[D, I]) Leave(f *Footprint[D]) {
 		q.running--
 	}
 
-	q.admit(tb.limit(q))
+	q.startTurns(tb.limit(q))
 	if q.running == 0 && len(q.waiting) == 0 {
 		delete(tb.partitions, t.partition)
 	}
@@ -220,9 +220,9 @@ func (t *Turn[D, I]) wakeFor(c Call) {
 	t.wake <- struct{}{}
 }
 
-// admit begins turns in order of arrival, those that have yielded last. Only a run that directly
+// startTurns begins turns in order of arrival, those that have yielded last. Only a run that directly
 // follows a commit inherits it.
-func (q *queue[D, I]) admit(limit int) {
+func (q *queue[D, I]) startTurns(limit int) {
 	for q.running < limit {
 		i := slices.IndexFunc(q.waiting, func(t *Turn[D, I]) bool { return t.call == wait && !t.yielded })
 		if i < 0 {
@@ -235,11 +235,11 @@ func (q *queue[D, I]) admit(limit int) {
 		t := q.waiting[i]
 		q.waiting = slices.Delete(q.waiting, i, i+1)
 
-		if q.running == 0 && q.written != nil && q.streak < maxInherited {
-			t.inherited = q.written
-			q.streak++
+		if q.running == 0 && q.written != nil && q.cachedRuns < maxCachedRuns {
+			t.cached = q.written
+			q.cachedRuns++
 		} else {
-			q.streak = 0
+			q.cachedRuns = 0
 		}
 
 		q.running++
@@ -251,13 +251,13 @@ func (q *queue[D, I]) admit(limit int) {
 
 func (q *queue[D, I]) record(f Footprint[D]) {
 	if f.Lost || slices.ContainsFunc(q.recent, f.overlaps) {
-		q.calm /= 2
+		q.independentRuns /= 2
 	} else {
-		q.calm++
+		q.independentRuns++
 	}
 
 	if !f.Lost {
-		q.groupPenalty = max(q.groupPenalty-1, 0)
+		q.groupHalvings = max(q.groupHalvings-1, 0)
 	}
 
 	q.written = f.Written

@@ -64,10 +64,10 @@ func TestTable_LimitGrowsForDisjointRunsUnlessSerialized(t *testing.T) {
 	}
 }
 
-func TestTable_InheritanceIsInterrupted(t *testing.T) {
+func TestTable_CacheIsSkippedPeriodically(t *testing.T) {
 	var fresh []int
 	for i, next := range join(&table{}, 20) {
-		if next.Inherited() == nil {
+		if next.Cached() == nil {
 			fresh = append(fresh, i)
 		}
 		next.Leave(updated("a"))
@@ -121,7 +121,7 @@ func TestTurn_GroupResultCallsForLookups(t *testing.T) {
 		require.Equal(t, LookUp, called(other))
 		require.Equal(t, LookUp, called(tb.Join("p", "3")))
 
-		time.Sleep(screenFor)
+		time.Sleep(lookUpFor)
 		require.Equal(t, wait, called(tb.Join("p", "4")))
 	})
 }

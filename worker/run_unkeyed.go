@@ -19,8 +19,8 @@ type exemption struct {
 	revoked atomic.Bool
 }
 
-// exempt returns the exemption of a readable message that admission has refused, or nil.
-func exempt(h Handler, m Message, refusal *reason.Refusal) *exemption {
+// newUnkeyedRun returns the exemption of a readable message that admission has refused, or nil.
+func newUnkeyedRun(h Handler, m Message, refusal *reason.Refusal) *exemption {
 	_, read := h.(*readOnly)
 	if read && refusal.Reason == reason.MissingPartition || inspect(h, m).ignored {
 		return &exemption{refusal: refusal, read: read}

@@ -44,7 +44,7 @@ func TestWorker_CompletesAnIgnoredMessageWithoutKeyOrPartition(t *testing.T) {
 	})
 }
 
-func TestProcess_ExemptsOnlyWhatARouterIgnores(t *testing.T) {
+func TestProcess_RunsUnkeyedOnlyIfARouterIgnores(t *testing.T) {
 	t.Parallel()
 
 	never := worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {

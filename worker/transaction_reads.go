@@ -13,8 +13,8 @@ import (
 // the reads, and is repeated if only their ETags have changed. A result without a commit, such as a
 // rejection, has its reads confirmed separately.
 
-// rebindBackoff separates readers that keep changing each other's ETags.
-var rebindBackoff = backoff.Policy{Base: 5 * time.Millisecond, Max: 200 * time.Millisecond}
+// refreshBackoff separates readers that keep changing each other's ETags.
+var refreshBackoff = backoff.Policy{Base: 5 * time.Millisecond, Max: 200 * time.Millisecond}
 
 // commitAlone writes the prepared commit until its reads give no reason to repeat it, and then
 // chooses whether the next pass repeats the commit or the run. The result is not nil.
@@ -26,16 +26,16 @@ func (t *transaction) commitAlone(ctx context.Context, g consumer.Gate) *result 
 	var res *result
 	for n := 0; res == nil; n++ {
 		t.run.validated = false
-		res = t.withStore(ctx, g, t.write)
-		if n == maxRebinds || !t.mayRebind(res) {
+		res = t.withStore(ctx, g, t.writeAndJudge)
+		if n == maxETagRefreshes || !t.mayHaveOldETags(res) {
 			break
 		}
 
 		// The pause comes before the read, so that the write follows the read closely.
 		if n > 0 {
-			backoff.Sleep(ctx, rebindBackoff.Wait(n-1))
+			backoff.Sleep(ctx, refreshBackoff.Wait(n-1))
 		}
-		res = t.rebind(ctx, g, res)
+		res = t.refreshETags(ctx, g, res)
 	}
 
 	// A new run may return other changes, but under a claim it would repeat the external call.
@@ -46,17 +46,17 @@ func (t *transaction) commitAlone(ctx context.Context, g consumer.Gate) *result 
 	return res
 }
 
-// mayRebind reports whether the failure of a write depends on ETags of the read set.
-func (t *transaction) mayRebind(res *result) bool {
+// mayHaveOldETags reports whether the failure of a write depends on ETags of the read set.
+func (t *transaction) mayHaveOldETags(res *result) bool {
 	if len(t.commit.Reads) == 0 || t.run.observed().changed != "" || t.hung() {
 		return false
 	}
 	return res.cause == CauseStateMoved || res.dependsOnReads() && res.storeDecided()
 }
 
-// write writes the prepared commit and judges the response, so the result is not nil. Repeating it
+// writeAndJudge writes the prepared commit and judges the response, so the result is not nil. Repeating it
 // keeps the attempt ID, so the store recognises an earlier write whose response was lost.
-func (t *transaction) write(ctx context.Context) *result {
+func (t *transaction) writeAndJudge(ctx context.Context) *result {
 	if id := t.run.observed().changed; id != "" {
 		return t.run.writeFailed(ctx, &StateMovedError{Document: id, Cause: errReadOutdated}, t.runs)
 	}
@@ -64,7 +64,7 @@ func (t *transaction) write(ctx context.Context) *result {
 		return storeFailed(ctx, supervise.ErrStuck, t.runs)
 	}
 
-	p, l, c, commit := t.pipeline, t.lease, t.fenced(), t.run.commitCall()
+	p, l, c, commit := t.pipeline, t.lease, t.commitToWrite(), t.run.commitCall()
 	key := t.recordKey()
 	p.lateWrites.begin(key)
 	outcome, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) {
@@ -74,7 +74,7 @@ func (t *transaction) write(ctx context.Context) *result {
 		return commit(ctx, c)
 	})
 	p.lateWrites.end(key, outcome, err)
-	t.account(cost{outcome.Calls, outcome.Charge}, err)
+	t.recordCall(cost{outcome.Calls, outcome.Charge}, err)
 	if err != nil {
 		return t.run.writeFailed(ctx, err, t.runs)
 	}
@@ -86,14 +86,14 @@ func (t *transaction) write(ctx context.Context) *result {
 	return res
 }
 
-// rebind checks the reads of a commit that the store has failed with res. It returns nil if the
+// refreshETags checks the reads of a commit that the store has failed with res. It returns nil if the
 // commit has their current ETags and should be repeated, and otherwise res or what overrides it.
-func (t *transaction) rebind(ctx context.Context, g consumer.Gate, res *result) *result {
+func (t *transaction) refreshETags(ctx context.Context, g consumer.Gate, res *result) *result {
 	var current []Read
-	var rebound bool
+	var newETags bool
 	checked := t.unlessOverridden(ctx, g, res, func(ctx context.Context, unchanged *result) *result {
 		var err error
-		current, rebound, err = t.run.refresh(ctx, t.commit.Reads, &t.cost)
+		current, newETags, err = t.run.refresh(ctx, t.commit.Reads, &t.cost)
 		if err != nil {
 			return storeFailed(ctx, err, t.runs)
 		}
@@ -103,7 +103,7 @@ func (t *transaction) rebind(ctx context.Context, g consumer.Gate, res *result) 
 	switch {
 	case checked != res:
 		return checked
-	case !rebound && !t.run.lostOnStoreDocument(res, t.commit.Reads):
+	case !newETags && !t.run.failedOnStoreDocument(res, t.commit.Reads):
 		t.run.validated = true
 		return res
 	}
@@ -112,16 +112,16 @@ func (t *transaction) rebind(ctx context.Context, g consumer.Gate, res *result) 
 	return nil
 }
 
-// confirm checks a result that depends on reads but that no commit has validated. It returns res or
+// confirmReads checks a result that depends on reads but that no commit has validated. It returns res or
 // what overrides it.
-func (t *transaction) confirm(ctx context.Context, g consumer.Gate, res *result) *result {
+func (t *transaction) confirmReads(ctx context.Context, g consumer.Gate, res *result) *result {
 	if t.run == nil || t.hung() || !res.dependsOnReads() {
 		return res
 	}
 
 	// A handler may also decide by the clock or another system, and a client acts on a refusal.
-	refusesRequest := t.request && t.lease == nil && t.givesUp(res)
-	if !t.run.observed().stateful && !refusesRequest {
+	failsRequest := t.request && t.lease == nil && t.givesUp(res)
+	if !t.run.observed().stateful && !failsRequest {
 		return res
 	}
 
@@ -133,11 +133,11 @@ func (t *transaction) confirm(ctx context.Context, g consumer.Gate, res *result)
 		if t.lease != nil { // a held claim rules out that the state includes this message's effects
 			return res
 		}
-		return t.lookAfter(ctx, res)
+		return t.lookUpAfterRun(ctx, res)
 	})
 
 	if confirmed.cause == CauseStateMoved && t.stage.prepared() {
 		t.withdrawCommit()
 	}
-	return confirmed.after(res)
+	return confirmed.withDetailOf(res)
 }

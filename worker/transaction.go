@@ -7,8 +7,6 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"github.com/orderworker/orderworker/internal/body"
-	"github.com/orderworker/orderworker/internal/pace"
-	"github.com/orderworker/orderworker/worker/internal/breaker"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
@@ -101,41 +99,6 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	t.need.unqueued = t.request
 }
 
-// handleRefusal starts the transaction of a message that admission has refused.
-func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, refusal *reason.Refusal) {
-	var e *exemption
-	message, readable := t.pipeline.manifest.admitter().Decode(m)
-	if readable {
-		e = newUnkeyedRun(h, message, refusal)
-	}
-	if e == nil {
-		t.result = *refused(refusal)
-		return
-	}
-
-	*t = transaction{arrival: newArrival(t.pipeline, &message, body.IsRequest(m)), handler: e.guard(h), exemption: e}
-	t.setRoute(inspect(h, message).path)
-	t.need.callsNothing = e.ignoring()
-	t.lookedUp() // it can have no record
-}
-
-// refused reports whether admission has ended the transaction.
-func (t *transaction) refused() bool { return !t.admitted && t.exemption == nil }
-
-// runExempt runs the handler of a message that has an exemption. The result is not nil.
-func (t *transaction) runExempt(ctx context.Context, g consumer.Gate) *result {
-	if t.run != nil {
-		t.discardRun()
-	}
-
-	var res *result
-	err := g.Handler(ctx, func() { res = t.exemption.conclude(ctx, t.runHandler(ctx, nil)) })
-	if err != nil {
-		return denied(err)
-	}
-	return res
-}
-
 // pass takes a message from its stage to a result, and stores that.
 func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 	t.drain = g.Drain()
@@ -176,12 +139,6 @@ func (t *transaction) tryWithReruns(ctx context.Context, g consumer.Gate) *resul
 	}
 	return res
 }
-
-// interrupt stores why there is no next pass.
-func (t *transaction) interrupt(err error) { t.result = *denied(err).withDetailOf(&t.result) }
-
-// turnAway stores the store's failure as the reason why there is no first pass.
-func (t *transaction) turnAway(ctx context.Context, err error) { t.result = *storeFailed(ctx, err, 0) }
 
 // try commits at most one run, and then deals with its reads, late writes, its claim and its turn.
 func (t *transaction) try(ctx context.Context, g consumer.Gate) *result {
@@ -251,13 +208,75 @@ func (t *transaction) runAndCreate(ctx context.Context, g consumer.Gate) *result
 	return t.commitWithFollowers(ctx, g)
 }
 
-// awaitPace waits until a throttled store has room for the message. A client does not wait, and
-// neither does a claim that is held.
-func (t *transaction) awaitPace(ctx context.Context, g consumer.Gate) *result {
-	if t.request || t.mustHold() {
-		return nil
+// runWhenAllowed claims the message if claims are on, and runs the handler. Without a result, a commit
+// is prepared. pending is as in [transaction.beginRun], and afterStoreFailure makes the run a store step.
+func (t *transaction) runWhenAllowed(ctx context.Context, g consumer.Gate, pending []Read, afterStoreFailure bool) *result {
+	// Claiming inside the gate avoids holding a claim through a downstream outage.
+	var res *result
+	err := g.Handler(ctx, func() {
+		res = t.claim(ctx, g)
+		switch {
+		case res != nil, t.stage.prepared():
+		case afterStoreFailure:
+			res = t.withStore(ctx, rerunGate{g}, func(ctx context.Context) *result {
+				return t.runHandler(ctx, pending)
+			})
+		default:
+			res = t.runHandler(ctx, pending)
+		}
+	})
+
+	switch {
+	case err != nil:
+		return denied(err)
+	case res != nil:
+		return res
 	}
-	return awaitTick(ctx, g, pace.From(ctx).Start(t.commit.Partition))
+	return t.releaseUnusedClaim(ctx, g)
+}
+
+func (t *transaction) runHandler(ctx context.Context, pending []Read) *result {
+	if supervise.Closed(t.drain.Halfway()) { // the claim or a reconciler has taken that long
+		return denied(ErrStopping)
+	}
+
+	t.runs++
+	if t.lease != nil {
+		return t.runClaimed(ctx)
+	}
+	return t.callHandler(ctx, t.handler, pending)
+}
+
+// writeAndJudge writes the prepared commit and judges the response, so the result is not nil. Repeating it
+// keeps the attempt ID, so the store recognises an earlier write whose response was lost.
+func (t *transaction) writeAndJudge(ctx context.Context) *result {
+	if id := t.run.observed().changed; id != "" {
+		return t.run.writeFailed(ctx, &StateMovedError{Document: id, Cause: errReadOutdated}, t.runs)
+	}
+	if t.hung() {
+		return storeFailed(ctx, supervise.ErrStuck, t.runs)
+	}
+
+	p, l, c, commit := t.pipeline, t.lease, t.commitToWrite(), t.run.commitCall()
+	key := t.recordKey()
+	p.lateWrites.begin(key)
+	outcome, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) {
+		if l != nil {
+			return l.complete(ctx, c, commit)
+		}
+		return commit(ctx, c)
+	})
+	p.lateWrites.end(key, outcome, err)
+	t.recordCall(cost{outcome.Calls, outcome.Charge}, err)
+	if err != nil {
+		return t.run.writeFailed(ctx, err, t.runs)
+	}
+
+	res := t.judge(outcome)
+	if c.Claim != nil && outcome.Existing != nil && res.cause != CauseCommitted { // another attempt took over
+		t.dropClaim()
+	}
+	return res
 }
 
 // finish gives up the turn and the claim after the last pass, even if ctx has ended. It does not
@@ -287,63 +306,49 @@ func (t *transaction) finish(ctx context.Context, d *drain.Drain) {
 	l.saveEventually(ctx, d)
 }
 
-// withStore runs a step that calls the store, once g allows it.
-func (t *transaction) withStore(ctx context.Context, g consumer.Gate, step func(context.Context) *result) *result {
-	var res *result
-	blame, err := g.Store(ctx, func() breaker.Report {
-		res = step(ctx)
-		report := reportOf(res, t.stage)
-		if pace.From(ctx).CrowdedOut() && report.Response == breaker.Unavailable {
-			report.Response = breaker.NoEvidence
-		}
-		return report
-	})
+// handleRefusal starts the transaction of a message that admission has refused.
+func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, refusal *reason.Refusal) {
+	var e *exemption
+	message, readable := t.pipeline.manifest.admitter().Decode(m)
+	if readable {
+		e = newUnkeyedRun(h, message, refusal)
+	}
+	if e == nil {
+		t.result = *refused(refusal)
+		return
+	}
 
-	// The circuit breaker sees the results of all messages, so its blame overrides the store's
-	// error.
-	switch {
-	case err != nil:
+	*t = transaction{arrival: newArrival(t.pipeline, &message, body.IsRequest(m)), handler: e.guard(h), exemption: e}
+	t.setRoute(inspect(h, message).path)
+	t.need.callsNothing = e.ignoring()
+	t.lookedUp() // it can have no record
+}
+
+// refused reports whether admission has ended the transaction.
+func (t *transaction) refused() bool { return !t.admitted && t.exemption == nil }
+
+// runExempt runs the handler of a message that has an exemption. The result is not nil.
+func (t *transaction) runExempt(ctx context.Context, g consumer.Gate) *result {
+	if t.run != nil {
+		t.discardRun()
+	}
+
+	var res *result
+	err := g.Handler(ctx, func() { res = t.exemption.conclude(ctx, t.runHandler(ctx, nil)) })
+	if err != nil {
 		return denied(err)
-	case blame == breaker.Store && res.cause == CauseUncertain:
-		unavailable := res.as(CauseUnavailable, "", res.detail)
-		unavailable.err = rejectedWriteError(res.err)
-		return unavailable
-	case blame == breaker.Message && res.cause != CauseUncertain:
-		return result{err: res.err}.as(CauseUnstorable, reason.NeverStorable,
-			"The store has failed on this message for a long time while committing others. "+
-				"Check the message's size and content, then reprocess it. Last error: "+res.err.Error())
 	}
 	return res
 }
 
-// unlessOverridden returns res, unless step returns another result than the one that it is given.
-func (t *transaction) unlessOverridden(
-	ctx context.Context,
-	g consumer.Gate,
-	res *result,
-	step func(context.Context, *result) *result,
-) *result {
-	none := &result{} // unlike res, it tells the circuit breaker nothing
-	found := t.withStore(ctx, g, func(ctx context.Context) *result { return step(ctx, none) })
-	if found == none {
-		return res
-	}
-	return found.withDetailOf(res)
-}
+// interrupt stores why there is no next pass.
+func (t *transaction) interrupt(err error) { t.result = *denied(err).withDetailOf(&t.result) }
 
-// hung reports whether a call that ignored its context is still running.
-func (t *transaction) hung() bool { return t.stuck != nil && !supervise.Closed(t.stuck) }
+// turnAway stores the store's failure as the reason why there is no first pass.
+func (t *transaction) turnAway(ctx context.Context, err error) { t.result = *storeFailed(ctx, err, 0) }
 
 // mustHold reports whether giving up the transaction could leave the message in doubt.
 func (t *transaction) mustHold() bool { return t.lease != nil }
-
-// recordCall adds the cost of a call, and notes if it is stuck.
-func (t *transaction) recordCall(c cost, err error) {
-	t.cost.add(c.calls, c.charge)
-	if stuck := supervise.Stuck(err); stuck != nil {
-		t.stuck = stuck
-	}
-}
 
 // export returns the public form of a result, which may be nil.
 func (t *transaction) export(res *result) Result {

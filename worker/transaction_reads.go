@@ -6,7 +6,6 @@ import (
 
 	"github.com/orderworker/orderworker/internal/backoff"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
-	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
 // The race: a document may change between the handler's read and the commit. The commit validates
@@ -52,38 +51,6 @@ func (t *transaction) mayHaveOldETags(res *result) bool {
 		return false
 	}
 	return res.cause == CauseStateMoved || res.dependsOnReads() && res.storeDecided()
-}
-
-// writeAndJudge writes the prepared commit and judges the response, so the result is not nil. Repeating it
-// keeps the attempt ID, so the store recognises an earlier write whose response was lost.
-func (t *transaction) writeAndJudge(ctx context.Context) *result {
-	if id := t.run.observed().changed; id != "" {
-		return t.run.writeFailed(ctx, &StateMovedError{Document: id, Cause: errReadOutdated}, t.runs)
-	}
-	if t.hung() {
-		return storeFailed(ctx, supervise.ErrStuck, t.runs)
-	}
-
-	p, l, c, commit := t.pipeline, t.lease, t.commitToWrite(), t.run.commitCall()
-	key := t.recordKey()
-	p.lateWrites.begin(key)
-	outcome, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) {
-		if l != nil {
-			return l.complete(ctx, c, commit)
-		}
-		return commit(ctx, c)
-	})
-	p.lateWrites.end(key, outcome, err)
-	t.recordCall(cost{outcome.Calls, outcome.Charge}, err)
-	if err != nil {
-		return t.run.writeFailed(ctx, err, t.runs)
-	}
-
-	res := t.judge(outcome)
-	if c.Claim != nil && outcome.Existing != nil && res.cause != CauseCommitted { // another attempt took over
-		t.dropClaim()
-	}
-	return res
 }
 
 // refreshETags checks the reads of a commit that the store has failed with res. It returns nil if the

@@ -5,52 +5,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
 // The race: a handler runs against its timeout, the loss of its lock or claim, and a store outage,
 // and may hide any of them in what it returns. Its effects are prepared only if no failed store
 // call could explain them.
-
-// runWhenAllowed claims the message if claims are on, and runs the handler. Without a result, a commit
-// is prepared. pending is as in [transaction.beginRun], and afterStoreFailure makes the run a store step.
-func (t *transaction) runWhenAllowed(ctx context.Context, g consumer.Gate, pending []Read, afterStoreFailure bool) *result {
-	// Claiming inside the gate avoids holding a claim through a downstream outage.
-	var res *result
-	err := g.Handler(ctx, func() {
-		res = t.claim(ctx, g)
-		switch {
-		case res != nil, t.stage.prepared():
-		case afterStoreFailure:
-			res = t.withStore(ctx, rerunGate{g}, func(ctx context.Context) *result {
-				return t.runHandler(ctx, pending)
-			})
-		default:
-			res = t.runHandler(ctx, pending)
-		}
-	})
-
-	switch {
-	case err != nil:
-		return denied(err)
-	case res != nil:
-		return res
-	}
-	return t.releaseUnusedClaim(ctx, g)
-}
-
-func (t *transaction) runHandler(ctx context.Context, pending []Read) *result {
-	if supervise.Closed(t.drain.Halfway()) { // the claim or a reconciler has taken that long
-		return denied(ErrStopping)
-	}
-
-	t.runs++
-	if t.lease != nil {
-		return t.runClaimed(ctx)
-	}
-	return t.callHandler(ctx, t.handler, pending)
-}
 
 // callHandler calls h in a new run. Without a result, a commit is prepared.
 func (t *transaction) callHandler(ctx context.Context, h Handler, pending []Read) (res *result) {

@@ -98,13 +98,13 @@ func (a *arrival) find(ctx context.Context) (Record, error) {
 	return a.pipeline.find(ctx, a.commit.Partition, a.commit.DocumentID)
 }
 
-// sequenceRecordTTL is the lifetime of the record from [arrival.commitToWrite]. It only has to outlast a
-// late write: the message is completed before the next one runs, and until then a repeat is
-// harmless.
+// sequenceRecordTTL is the lifetime of the record from [arrival.commitToWrite]. It only has to
+// outlast a late write: the message is completed before the next one runs, and until then a repeat
+// is harmless.
 const sequenceRecordTTL = 24 * time.Hour
 
-// commitToWrite returns the commit to write. It gives an unversioned WithoutRecord commit in a session a
-// record for this one message. Otherwise a write that timed out could land after the next
+// commitToWrite returns the commit to write. It gives an unversioned WithoutRecord commit in a
+// session a record for this one message. Otherwise a write that timed out could land after the next
 // message's. The record is not the key's, so senders can still reuse keys.
 func (a *arrival) commitToWrite() Commit {
 	c := a.commit

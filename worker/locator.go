@@ -112,9 +112,9 @@ func (l *locator) supersedes(ctx context.Context, at earlierLocation, earlier Re
 	return err == nil && !record.ordinary() && record.Attempt != earlier.Attempt, err
 }
 
-// forbidsRunAt reports whether a run at an earlier location would miss the documents that the current
-// settings give the message, or its record there. A partition that is the message's own has no
-// documents, and in a [TxStore] no partition has any.
+// forbidsRunAt reports whether a run at an earlier location would miss the documents that the
+// current settings give the message, or its record there. A partition that is the message's own has
+// no documents, and in a [TxStore] no partition has any.
 func (l *locator) forbidsRunAt(at earlierLocation) bool {
 	return at.superseded ||
 		l.pipeline.txs == nil && at.partition != l.home.partition && l.home.partition != l.homeID

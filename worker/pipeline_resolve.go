@@ -83,8 +83,9 @@ var errClaimChanged = errors.New("a retry or another operator has changed the cl
 // and the next attempt resumes the handler. Without such a step, the record is committed with the
 // outcome under the claim's fingerprint, so that the next attempt is a duplicate.
 //
-// The error is a [*reason.Refusal] if the claim is live or not in doubt, or the finding does not fit
-// it, and a [*StateMovedError] if the claim has changed since it was read. Nothing is stored then.
+// The error is a [*reason.Refusal] if the claim is live or not in doubt, or the finding does not
+// fit it, and a [*StateMovedError] if the claim has changed since it was read. Nothing is stored
+// then.
 func (p *Pipeline) ResolveClaim(ctx context.Context, claim Record, step string, done bool, outcome []byte) error {
 	f, err := p.findingAbout(ctx, claim)
 	if err != nil {
@@ -102,8 +103,8 @@ func (p *Pipeline) ResolveClaim(ctx context.Context, claim Record, step string, 
 // and with no call in doubt. claim and the errors are as for [Pipeline.ResolveClaim], and the
 // handler does not run.
 //
-// If finished is true, the record is committed with its steps, the outcome and no documents, so that
-// the next attempt is a duplicate. Otherwise the operator has reversed the calls: the claim is
+// If finished is true, the record is committed with its steps, the outcome and no documents, so
+// that the next attempt is a duplicate. Otherwise the operator has reversed the calls: the claim is
 // released, and the next attempt makes them again.
 func (p *Pipeline) CloseClaim(ctx context.Context, claim Record, finished bool, outcome []byte) error {
 	return p.closeClaim(ctx, claim, func(f *finding) Result {

@@ -65,8 +65,8 @@ func (r result) inProgress(detail string) *result {
 	return r.as(CauseInProgress, "", detail)
 }
 
-// withDetailOf returns r. A denial says nothing about the message itself, so it is completed with what the
-// earlier result said.
+// withDetailOf returns r. A denial says nothing about the message itself, so it is completed with
+// what the earlier result said.
 func (r *result) withDetailOf(earlier *result) *result {
 	if !r.notStarted {
 		return r

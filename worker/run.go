@@ -312,8 +312,8 @@ func (u *run) writeFailed(ctx context.Context, err error, runs int) *result {
 	return storeFailed(ctx, err, runs)
 }
 
-// failedAddedCheck reports whether the run failed a check that the engine added. The handler set no such
-// condition, so callers of Process do not expect to retry it. u may be nil.
+// failedAddedCheck reports whether the run failed a check that the engine added. The handler set no
+// such condition, so callers of Process do not expect to retry it. u may be nil.
 func (u *run) failedAddedCheck(res *result) bool {
 	return res.cause == CauseStateMoved && u != nil && (u.failedReadCheck(res.err) || u.observed().usedCache)
 }

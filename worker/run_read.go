@@ -231,15 +231,16 @@ func (u *run) refresh(ctx context.Context, reads []Read, spent *cost) (current [
 	return current, newETags, nil
 }
 
-// needsSameETag reports whether the run's write of a document has to conflict with any other, even if the
-// content stays the same: the handler passed an ETag, or may be protecting the results of a query.
+// needsSameETag reports whether the run's write of a document has to conflict with any other, even
+// if the content stays the same: the handler passed an ETag, or may be protecting the results of a
+// query.
 func (u *run) needsSameETag(id string) bool {
 	c := u.change(id)
 	return c.ETag != "" || c.ID != "" && u.observed().usedQuery
 }
 
-// failedOnStoreDocument reports whether the commit failed on a document that the store added, such as
-// the fence of an expiring one. Other readers write that too, and a new run would not help.
+// failedOnStoreDocument reports whether the commit failed on a document that the store added, such
+// as the fence of an expiring one. Other readers write that too, and a new run would not help.
 func (u *run) failedOnStoreDocument(res *result, reads []Read) bool {
 	moved, ok := errors.AsType[*StateMovedError](res.err)
 	return ok && !hasRead(reads, moved.Document) && u.change(moved.Document).ID == ""

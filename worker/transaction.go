@@ -10,36 +10,46 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
-	"github.com/orderworker/orderworker/worker/internal/turns"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// The race: two deliveries of one key may run at once, in this process or in others, and either may
-// stop at any point. Only the store's atomic commit decides between them. This file orders the
-// steps of a pass, and the other transaction files each handle one thing that can happen between
-// two steps.
-
-// maxRunsPerPass bounds the reruns that happen without a backoff.
-const maxRunsPerPass = 3
-
-// releaseTime is the timeout for the first attempt to release a claim after the last pass.
-const releaseTime = 2 * time.Second
+// Every message takes this path, and the functions below follow it in order:
+//
+//  1. Admit. [transaction.admit] finds the message's key and hashes its content.
+//  2. Run. [transaction.runHandler] calls the handler, which returns effects and writes nothing.
+//  3. Create. [transaction.create] stores the effects and the key's inbox record in one atomic
+//     write. If the record exists, nothing is stored, and the store returns that record. In Cosmos
+//     DB this is the 409.
+//  4. Judge. [transaction.writeAndJudge] compares an existing record with the message: see [Judge].
+//     Equal content is a duplicate, and other content is a conflict.
+//  5. Settle. Package consumer completes a message that is created or a duplicate, and dead-letters
+//     a conflict: see the end of [transaction.pass].
+//
+// Only the create prevents a double effect. Suppose that replica A creates the record and crashes
+// before it settles. Service Bus delivers the message again, to replica B. B's lookup finds the
+// record, or else its create fails on it. The hashes are equal, so B completes the message and
+// stores nothing. The same happens if A and B run at once.
+//
+// Everything else is a detour, and is marked as one. A detour does nothing unless the condition in
+// its comment holds, and none holds for a new order under the default settings. The other files
+// transaction_*.go implement the detours, and each opens with the race that it handles.
 
 // A transaction takes one message from admission to its commit, over one or more passes. It belongs
-// to one goroutine, and its methods are in the files transaction*.go.
+// to one goroutine.
 //
-// A pass is a series of steps. Each returns a [result] to end the pass, or nil to let it go on.
+// A method that returns a [result] ends the pass with it, or returns nil to let the pass go on. A
+// method that is also given a result returns that one, or another that overrides it.
 type transaction struct {
-	arrival // at the locator's home, unless the record is at an earlier location
+	arrival // the message and its commit
 
 	handler  Handler
 	admitted bool
 	locator  locator
 	need     claimNeed
-	// exemption is nil unless the message runs without having been admitted.
+	// exemption is nil unless the message runs although it lacks its key or partition.
 	exemption *exemption
 
-	// mayRepeat is true if the message is looked up like a redelivery.
+	// mayRepeat is true if the message may be committed already, as a redelivery may.
 	mayRepeat bool
 	// deadLettered is true if the message is in the dead-letter queue or about to be moved there.
 	deadLettered bool
@@ -58,10 +68,11 @@ type transaction struct {
 	drain *drain.Drain
 	// beforeRun is [consumer.Gate.BeforeRun] for the current pass, or nil.
 	beforeRun func(context.Context)
-	// raced is true once a write that the transaction has no response to may have committed the
-	// key.
+	// raced is true once this process has had a write for the key that was in flight or got no
+	// response. That write may have committed the key.
 	raced bool
-	// lockedAt is when every earlier delivery had ended. It is zero outside of a worker.
+	// lockedAt is when the message or its session was locked, so every earlier delivery had ended
+	// by then. It is zero outside of a worker.
 	lockedAt time.Time
 	// stuck is open while a handler or store call that ignored its context is still running.
 	stuck <-chan struct{}
@@ -72,8 +83,8 @@ type transaction struct {
 	cost   cost
 }
 
-// admit starts the transaction of a message for h. A message that is refused has a result and needs
-// no pass.
+// admit starts the transaction of a message for h: it derives the key, the partition and the hash.
+// A message that admission refuses has its result at once, and needs no pass.
 func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	p := t.pipeline
 	message, refusal := p.manifest.admitter().Admit(m)
@@ -93,137 +104,153 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	t.need = newClaimNeed(p)
 	t.mayRepeat = m.DeliveryCount > 1 || p.manifest.mayRepeatEmbedded(m)
 
-	found := inspect(h, message)
-	t.setRoute(found.path)
-	t.need.callsNothing = found.unclaimed
+	declared := inspect(h, message)
+	t.setRoute(declared.path)
+	t.need.callsNothing = declared.unclaimed
 	t.need.unqueued = t.request
 }
 
-// pass takes a message from its stage to a result, and stores that.
+// pass makes one attempt to commit the message, and leaves the result in t.result. It continues at
+// the [stage] that the previous pass has left. g says when a run or a store call may begin.
 func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 	t.drain = g.Drain()
 	t.beforeRun = g.BeforeRun
+
+	// Detour, unkeyed run: if the message lacks its key or partition, but will store nothing.
 	if t.exemption != nil {
 		t.result = *t.runExempt(ctx, g)
 		return
 	}
 
-	runs := t.runs
-	res := t.tryWithReruns(ctx, g)
-
-	if t.need.missed(res) {
-		t.need.inherit()
-		if t.stage.prepared() {
-			t.withdrawCommit()
-		}
+	// Detour, lookup: if the message may be committed already, as on a redelivery.
+	runsBefore := t.runs
+	res := t.lookUpBeforeRun(ctx, g)
+	if res == nil {
 		res = t.tryWithReruns(ctx, g)
 	}
 
+	// Detour, claims: if the handler is [Unclaimed], but the key has an expired claim.
+	res = t.retryWithClaim(ctx, g, res)
+
+	// Detour, replay: if the message is a duplicate of one that sent messages.
 	res = t.readReplay(ctx, g, res)
-	if t.runs == runs { // without a new run, the last failure is still the best explanation
+
+	if t.runs == runsBefore { // without a new run, the last failure is still the best explanation
 		res = res.withDetailOf(&t.result)
 	}
+
+	// Settle. The pass only hands its result over, through [job.Status]. In package consumer,
+	// delivery.attempt asks policy.Config.Next for a settlement or another pass, and
+	// delivery.settle completes, dead-letters, abandons or defers the message.
 	t.result = *res
 }
 
-// tryWithReruns looks up the inbox record if necessary, and tries to commit. The result is not nil.
-func (t *transaction) tryWithReruns(ctx context.Context, g consumer.Gate) *result {
-	res := t.lookUpBeforeRun(ctx, g)
+// maxRunsPerPass bounds the runs that follow each other without a backoff.
+const maxRunsPerPass = 3
 
-	for n := 1; res == nil; n++ {
-		res = t.try(ctx, g)
-		freed := res.handlerRetries() && t.run != nil && t.run.freedStep
-		if n < maxRunsPerPass && (freed || t.run.failedAddedCheck(res)) {
-			res = nil
+// tryWithReruns calls [transaction.try], normally once. The result is not nil.
+//
+// It repeats the run and its create, up to [maxRunsPerPass] runs in all, if the worker itself has
+// made the run fail: by checking reads that turned out to be outdated, or by withholding a [Once]
+// step that is now allowed. The loops inside the create cannot do that, because they repeat the
+// same effects. The consumer's loop of passes comes too late for [Pipeline.Process], which makes
+// only one pass, and whose callers do not expect to retry a condition that their handler never set.
+func (t *transaction) tryWithReruns(ctx context.Context, g consumer.Gate) *result {
+	for n := 1; ; n++ {
+		res := t.try(ctx, g)
+
+		stepNowAllowed := res.handlerRetries() && t.run != nil && t.run.freedStep
+		rerunHelps := stepNowAllowed || t.run.failedAddedCheck(res)
+		if !rerunHelps || n == maxRunsPerPass {
+			return res
 		}
 	}
-	return res
 }
 
-// try commits at most one run, and then deals with its reads, late writes, its claim and its turn.
+// try runs, creates and judges once, and then makes sure that the result can stand. The result is
+// not nil.
 func (t *transaction) try(ctx context.Context, g consumer.Gate) *result {
-	t.noteLateWrites()
+	t.noteLateWrites() // for awaitLateWrites
 	res := t.runAndCreate(ctx, g)
+
+	// Detour, SQL transactions: if the run has left one open.
 	t.endOpenTx(res)
+
+	// Detour, validation of reads: if the run has read documents, but committed nothing.
 	res = t.confirmReads(ctx, g, res)
+
+	// Detour, late writes: if res gives up on a message that an earlier write may still commit.
 	res = t.awaitLateWrites(ctx, g, res)
+
+	// Detour, claims: if the message has a claim, which is now completed, released or kept.
 	res = t.concludeClaim(ctx, g, res)
 
-	// A claimed result keeps its turn through an outage, or the next message would overtake it.
-	if !t.mustHold() || res.cause != CauseUnavailable {
-		t.endTurn(res)
-	}
+	// Detour, partition turns: if the message has its partition's turn.
+	t.endTurnAfterTry(res)
 	return res
 }
 
-// runAndCreate waits for the message's turn, runs the handler unless a commit is already prepared, and
-// commits. While it waits, the message may be committed in another's group. The result is not nil.
+// runAndCreate runs the handler and commits its effects. The result is not nil.
 func (t *transaction) runAndCreate(ctx context.Context, g consumer.Gate) *result {
+	// If the create of an earlier pass has failed, as in an outage, only the create is repeated.
 	if t.stage.prepared() {
 		if res := t.awaitPace(ctx, g); res != nil {
 			return res
 		}
-		return t.commitWithFollowers(ctx, g)
+		return t.create(ctx, g)
 	}
 
-	// After a failed read, the next run waits for the store like any other store call.
 	afterStoreFailure := t.run != nil && t.run.storeFailed()
 	if t.run != nil {
 		t.discardRun()
 	}
 
-	for place := t.joinQueue(); place != nil && t.turn == nil; {
-		call, res := awaitCall(ctx, g, place, t.stage.prepared())
-		solo := false
-		switch call {
-		case turns.Run:
-			if g.Failing() && place.Yield() {
-				continue
-			}
-
-			t.turn = place
-			place.Limit(turnPatience)
-			continue
-		case turns.LookUp:
-			res = t.withStore(ctx, g, t.lookUp)
-		case turns.Follow:
-			res, solo = t.follow(ctx, g, place.Invitation(), afterStoreFailure)
-		}
-
-		if res != nil {
-			place.Leave(nil)
-			return res
-		}
-		place.Resume(solo)
+	// Detour, partition turns: if messages share the partition, and handlers read or are claimed.
+	if res := t.awaitTurn(ctx, g, afterStoreFailure); res != nil {
+		return res
+	}
+	if t.stage.prepared() { // it has run while it waited, for a group commit that left it out
+		return t.create(ctx, g)
 	}
 
-	if !t.stage.prepared() {
-		if res := t.awaitPace(ctx, g); res != nil {
-			return res
-		}
-		if res := t.runWhenAllowed(ctx, g, nil, afterStoreFailure); res != nil {
-			return res
-		}
+	// Detour, pacing: if the store has recently answered 429.
+	if res := t.awaitPace(ctx, g); res != nil {
+		return res
 	}
-	return t.commitWithFollowers(ctx, g)
+
+	if res := t.runWhenAllowed(ctx, g, nil, afterStoreFailure); res != nil {
+		return res
+	}
+	return t.create(ctx, g)
 }
 
-// runWhenAllowed claims the message if claims are on, and runs the handler. Without a result, a commit
-// is prepared. pending is as in [transaction.beginRun], and afterStoreFailure makes the run a store step.
-func (t *transaction) runWhenAllowed(ctx context.Context, g consumer.Gate, pending []Read, afterStoreFailure bool) *result {
-	// Claiming inside the gate avoids holding a claim through a downstream outage.
+// runWhenAllowed runs the handler once g allows it. Without a result, a commit is prepared.
+//
+// pending is nil except in a group commit: see [transaction.beginRun]. afterStoreFailure is true if
+// the store has failed a read of the previous run. This run then waits for the circuit breaker,
+// like any other store call.
+func (t *transaction) runWhenAllowed(
+	ctx context.Context,
+	g consumer.Gate,
+	pending []Read,
+	afterStoreFailure bool,
+) *result {
 	var res *result
 	err := g.Handler(ctx, func() {
+		// Detour, claims: if they are on. The gate comes first, so that no claim is held while the
+		// gate waits for a dependency. A [Reconciler] may prepare the commit in place of a run.
 		res = t.claim(ctx, g)
-		switch {
-		case res != nil, t.stage.prepared():
-		case afterStoreFailure:
+		if res != nil || t.stage.prepared() {
+			return
+		}
+
+		if afterStoreFailure {
 			res = t.withStore(ctx, rerunGate{g}, func(ctx context.Context) *result {
 				return t.runHandler(ctx, pending)
 			})
-		default:
-			res = t.runHandler(ctx, pending)
+			return
 		}
+		res = t.runHandler(ctx, pending)
 	})
 
 	switch {
@@ -232,52 +259,94 @@ func (t *transaction) runWhenAllowed(ctx context.Context, g consumer.Gate, pendi
 	case res != nil:
 		return res
 	}
+
+	// Detour, claims: if a claimed run has made no call, and wants no inbox record.
 	return t.releaseUnusedClaim(ctx, g)
 }
 
+// runHandler calls the handler once. Without a result, its effects are prepared as t.commit.
 func (t *transaction) runHandler(ctx context.Context, pending []Read) *result {
-	if supervise.Closed(t.drain.Halfway()) { // the claim or a reconciler has taken that long
+	// No run begins in the second half of a graceful stop. The gate has checked that, but a claim
+	// or a reconciler may have taken long since.
+	if supervise.Closed(t.drain.Halfway()) {
 		return denied(ErrStopping)
 	}
 
 	t.runs++
-	if t.lease != nil {
+	if t.lease != nil { // Detour, claims: if the message holds one.
 		return t.runClaimed(ctx)
 	}
 	return t.callHandler(ctx, t.handler, pending)
 }
 
-// writeAndJudge writes the prepared commit and judges the response, so the result is not nil. Repeating it
-// keeps the attempt ID, so the store recognises an earlier write whose response was lost.
+// create commits the prepared effects together with the inbox record, and returns the judgement.
+// The result is not nil.
+func (t *transaction) create(ctx context.Context, g consumer.Gate) *result {
+	// Detour, manifest: if this is the program's first change of a document.
+	if len(t.commit.Changes) > 0 {
+		t.pipeline.manifest.recordChanges(ctx)
+	}
+
+	u, began := t.run, time.Now()
+	defer func() { u.committing = time.Since(began) }()
+
+	// Detour, group commit: if it is on, and other messages wait for this one's turn.
+	if res := t.leadGroup(ctx, g); res != nil {
+		return res
+	}
+
+	// Detour, SQL transactions: if the handler has opened one.
+	if u.txState.Open {
+		return t.commitOpenTx(ctx, g)
+	}
+
+	u.validated = false // that was about an earlier write
+	res := t.withStore(ctx, g, t.writeAndJudge)
+
+	// Detour, validation of reads: if the write has failed, and the run read or changed documents.
+	return t.repeatOrWithdraw(ctx, g, res)
+}
+
+// writeAndJudge sends the prepared commit to [Store.Commit], and judges the store's response. The
+// result is not nil. A repeated call keeps the attempt ID, so an earlier write whose response was
+// lost is judged [Own].
 func (t *transaction) writeAndJudge(ctx context.Context) *result {
-	if id := t.run.observed().changed; id != "" {
+	if id := t.run.observed().changed; id != "" { // the run has seen two versions of a document
 		return t.run.writeFailed(ctx, &StateMovedError{Document: id, Cause: errReadOutdated}, t.runs)
 	}
 	if t.hung() {
 		return storeFailed(ctx, supervise.ErrStuck, t.runs)
 	}
 
-	p, l, c, commit := t.pipeline, t.lease, t.commitToWrite(), t.run.commitCall()
-	key := t.recordKey()
+	p, lease, key := t.pipeline, t.lease, t.recordKey()
+	c, commit := t.commitToWrite(), t.run.commitCall()
+
 	p.lateWrites.begin(key)
 	outcome, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) {
-		if l != nil {
-			return l.complete(ctx, c, commit)
+		if lease != nil { // Detour, claims: the commit replaces the claim.
+			return lease.complete(ctx, c, commit)
 		}
 		return commit(ctx, c)
 	})
 	p.lateWrites.end(key, outcome, err)
+
 	t.recordCall(cost{outcome.Calls, outcome.Charge}, err)
 	if err != nil {
 		return t.run.writeFailed(ctx, err, t.runs)
 	}
 
+	// Judge. A 409 is no error: outcome.Existing then holds the record that was in the way.
 	res := t.judge(outcome)
-	if c.Claim != nil && outcome.Existing != nil && res.cause != CauseCommitted { // another attempt took over
+
+	claimTakenOver := c.Claim != nil && outcome.Existing != nil && res.cause != CauseCommitted
+	if claimTakenOver {
 		t.dropClaim()
 	}
 	return res
 }
+
+// releaseTime is the timeout for the first attempt to release a claim after the last pass.
+const releaseTime = 2 * time.Second
 
 // finish gives up the turn and the claim after the last pass, even if ctx has ended. It does not
 // change the result. Every transaction that has made a pass ends here.
@@ -306,10 +375,13 @@ func (t *transaction) finish(ctx context.Context, d *drain.Drain) {
 	l.saveEventually(ctx, d)
 }
 
-// handleRefusal starts the transaction of a message that admission has refused.
+// handleRefusal starts the transaction of a message that admission has refused. The refusal is its
+// result, unless the message can have an [exemption].
 func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, refusal *reason.Refusal) {
+	p := t.pipeline
+
 	var e *exemption
-	message, readable := t.pipeline.manifest.admitter().Decode(m)
+	message, readable := p.manifest.admitter().Decode(m)
 	if readable {
 		e = newUnkeyedRun(h, message, refusal)
 	}
@@ -318,7 +390,8 @@ func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, 
 		return
 	}
 
-	*t = transaction{arrival: newArrival(t.pipeline, &message, body.IsRequest(m)), handler: e.guard(h), exemption: e}
+	*t = transaction{handler: e.guard(h), exemption: e}
+	t.arrival = newArrival(p, &message, body.IsRequest(m))
 	t.setRoute(inspect(h, message).path)
 	t.need.callsNothing = e.ignoring()
 	t.lookedUp() // it can have no record
@@ -327,7 +400,7 @@ func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, 
 // refused reports whether admission has ended the transaction.
 func (t *transaction) refused() bool { return !t.admitted && t.exemption == nil }
 
-// runExempt runs the handler of a message that has an exemption. The result is not nil.
+// runExempt runs the handler of a message that lacks its key or partition. The result is not nil.
 func (t *transaction) runExempt(ctx context.Context, g consumer.Gate) *result {
 	if t.run != nil {
 		t.discardRun()
@@ -341,13 +414,14 @@ func (t *transaction) runExempt(ctx context.Context, g consumer.Gate) *result {
 	return res
 }
 
-// interrupt stores why there is no next pass.
+// interrupt stores err, the reason why the next pass cannot begin, as the result.
 func (t *transaction) interrupt(err error) { t.result = *denied(err).withDetailOf(&t.result) }
 
-// turnAway stores the store's failure as the reason why there is no first pass.
+// turnAway ends a transaction before its first pass, with the store's failure as the result.
 func (t *transaction) turnAway(ctx context.Context, err error) { t.result = *storeFailed(ctx, err, 0) }
 
-// mustHold reports whether giving up the transaction could leave the message in doubt.
+// mustHold reports whether the message holds a claim, or may hold one. Giving up the transaction
+// could then leave an external call in doubt.
 func (t *transaction) mustHold() bool { return t.lease != nil }
 
 // export returns the public form of a result, which may be nil.

@@ -53,6 +53,24 @@ func (t *transaction) claim(ctx context.Context, g consumer.Gate) *result {
 	return res
 }
 
+// retryWithClaim repeats the pass under a claim if an [Unclaimed] message has found an expired
+// claim on its key. Only a claimed run accounts for the calls of that claim.
+func (t *transaction) retryWithClaim(ctx context.Context, g consumer.Gate, res *result) *result {
+	if !t.need.missed(res) {
+		return res
+	}
+
+	t.need.inherit()
+	if t.stage.prepared() {
+		t.withdrawCommit()
+	}
+
+	if found := t.lookUpBeforeRun(ctx, g); found != nil {
+		return found
+	}
+	return t.tryWithReruns(ctx, g)
+}
+
 // claimAfter returns the claim that follows earlier, which is zero for the first.
 func (t *transaction) claimAfter(earlier ClaimRecord) ClaimRecord {
 	return ClaimRecord{

@@ -79,8 +79,8 @@ func (t *transaction) givesUp(res *result) bool {
 	return retried && int64(t.message.DeliveryCount) >= int64(t.pipeline.config.MaxDeliveryCount)
 }
 
-// earlierWriteDeadline returns when a write of an earlier delivery, of which nothing is known, can no
-// longer contradict res. It is zero if there can be none.
+// earlierWriteDeadline returns when a write of an earlier delivery, of which nothing is known, can
+// no longer contradict res. It is zero if there can be none.
 func (t *transaction) earlierWriteDeadline(res *result) time.Time {
 	// A message that fails on its last delivery has had its retries for far longer than the
 	// horizon.
@@ -90,9 +90,9 @@ func (t *transaction) earlierWriteDeadline(res *result) time.Time {
 	return t.lockedAt.Add(lateWriteHorizon)
 }
 
-// awaitMigrationWrites waits until no write under replaced settings can land any more. The commit would
-// not collide with it. Only a message that may have run before needs to wait, and claims have a
-// record in the way already.
+// awaitMigrationWrites waits until no write under replaced settings can land any more. The commit
+// would not collide with it. Only a message that may have run before needs to wait, and claims have
+// a record in the way already.
 func (t *transaction) awaitMigrationWrites(ctx context.Context, g consumer.Gate) *result {
 	// The end of a session counts no delivery.
 	redelivered := !t.lockedAt.IsZero() && (t.message.DeliveryCount > 1 || t.pipeline.config.Sessions)
@@ -107,7 +107,8 @@ func (t *transaction) awaitMigrationWrites(ctx context.Context, g consumer.Gate)
 	return nil
 }
 
-// lookForLateWrite is [transaction.lookUpAfterRun], but also finds the record of [arrival.commitToWrite].
+// lookForLateWrite is [transaction.lookUpAfterRun], but also finds the record of
+// [arrival.commitToWrite].
 func (t *transaction) lookForLateWrite(ctx context.Context, res *result) *result {
 	if c := t.commitToWrite(); c.DocumentID != t.commit.DocumentID {
 		record, err := t.pipeline.find(ctx, c.Partition, c.DocumentID)

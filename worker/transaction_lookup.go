@@ -11,8 +11,9 @@ import (
 // collide with its record, so a lookup usually only spares a run. It is required where nothing
 // collides: if the record may be at an earlier location, or if the run commits nothing.
 
-// lookUpBeforeRun looks up the inbox record if the message may be committed, so that the handler does not
-// run again. It may miss a concurrent commit; the atomic commit is what prevents duplicates.
+// lookUpBeforeRun looks up the inbox record if the message may be committed, so that the handler
+// does not run again. It may miss a concurrent commit; the atomic commit is what prevents
+// duplicates.
 func (t *transaction) lookUpBeforeRun(ctx context.Context, g consumer.Gate) *result {
 	first, recheck := t.stage == stageAdmitted, t.recheck
 	t.recheck = false
@@ -90,15 +91,15 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 	return nil
 }
 
-// committedDuringMove reports whether other content was committed in place of a claim while it was moved.
-// That may be another message, which only a new lookup can tell.
+// committedDuringMove reports whether other content was committed in place of a claim while it was
+// moved. That may be another message, which only a new lookup can tell.
 func committedDuringMove(res *result, claim Record) bool {
 	existing := res.outcome.Existing
 	return res.judgement == Conflict && existing.Claim == nil && existing.DocumentID == claim.DocumentID
 }
 
-// mustRunDespite reports whether another message's record must not decide before the handler runs. The
-// handler may return WithoutRecord, which compares no keys; any other commit collides with the
+// mustRunDespite reports whether another message's record must not decide before the handler runs.
+// The handler may return WithoutRecord, which compares no keys; any other commit collides with the
 // record. A lookup that only some deliveries make would otherwise change the outcome.
 func (t *transaction) mustRunDespite(record Record, j Judgement) bool {
 	switch {
@@ -115,8 +116,8 @@ func (t *transaction) alwaysLooksUp() bool {
 	return t.pipeline.config.LookFirst || t.locator.mayMissRecord()
 }
 
-// lookUpAfterRun looks up the inbox record after a run that committed nothing. A handler may reject a
-// repeated message because of its own earlier effects, so a record overrides the run's result.
+// lookUpAfterRun looks up the inbox record after a run that committed nothing. A handler may reject
+// a repeated message because of its own earlier effects, so a record overrides the run's result.
 func (t *transaction) lookUpAfterRun(ctx context.Context, res *result) *result {
 	record, err := t.find(ctx)
 	switch {
@@ -142,9 +143,9 @@ func (t *transaction) judgeFound(record Record) *result {
 	return t.judge(Outcome{Existing: &record})
 }
 
-// recheckEarlierLocation judges the record at an earlier location before a claim, or returns home if it is gone.
-// Copies see a released claim as absent and commit under the current settings, so a claim is never
-// begun there: an existing one is only taken over.
+// recheckEarlierLocation judges the record at an earlier location before a claim, or returns home
+// if it is gone. Copies see a released claim as absent and commit under the current settings, so a
+// claim is never begun there: an existing one is only taken over.
 func (t *transaction) recheckEarlierLocation(ctx context.Context) *result {
 	for t.locator.isEarlier(t.location()) {
 		record, err := t.find(ctx)

@@ -15,32 +15,39 @@ import (
 // refreshBackoff separates readers that keep changing each other's ETags.
 var refreshBackoff = backoff.Policy{Base: 5 * time.Millisecond, Max: 200 * time.Millisecond}
 
-// commitAlone writes the prepared commit until its reads give no reason to repeat it, and then
-// chooses whether the next pass repeats the commit or the run. The result is not nil.
-func (t *transaction) commitAlone(ctx context.Context, g consumer.Gate) *result {
-	if t.run.txState.Open {
-		return t.commitOpenTx(ctx, g)
+// repeatOrWithdraw follows up on a write that has ended with res. It repeats the write if only
+// ETags were outdated. If the commit still fails, it chooses whether the next try repeats the
+// commit or the run. The result is not nil.
+func (t *transaction) repeatOrWithdraw(ctx context.Context, g consumer.Gate, res *result) *result {
+	res = t.repeatWithNewETags(ctx, g, res)
+
+	// A new run may return other changes, but under a claim it would repeat the external call.
+	rerunMayDiffer := res.cause == CauseUncertain && len(t.commit.Changes) > 0 && t.run.replayable()
+	if t.stage.prepared() && (res.cause == CauseStateMoved || rerunMayDiffer) {
+		t.withdrawCommit()
 	}
+	return res
+}
 
-	var res *result
-	for n := 0; res == nil; n++ {
-		t.run.validated = false
-		res = t.withStore(ctx, g, t.writeAndJudge)
-		if n == maxETagRefreshes || !t.mayHaveOldETags(res) {
-			break
-		}
-
+// repeatWithNewETags repeats a write that has failed with res, as long as the documents that the
+// run read have new ETags but the same content. The result is not nil.
+//
+// It repeats only the write, up to [maxETagRefreshes] times, and each repeat costs a failed write
+// and one read per document. The store's own loop cannot do that, because [Commit.Reads] obliges it
+// to fail on any new ETag: only the run knows whether its handler depends on the ETag itself. A
+// rerun by [transaction.tryWithReruns] would take as long as the first run, so a slow handler among
+// quick readers would lose every time.
+func (t *transaction) repeatWithNewETags(ctx context.Context, g consumer.Gate, res *result) *result {
+	for n := 0; n < maxETagRefreshes && t.mayHaveOldETags(res); n++ {
 		// The pause comes before the read, so that the write follows the read closely.
 		if n > 0 {
 			backoff.Sleep(ctx, refreshBackoff.Wait(n-1))
 		}
-		res = t.refreshETags(ctx, g, res)
-	}
+		if final := t.refreshETags(ctx, g, res); final != nil {
+			return final
+		}
 
-	// A new run may return other changes, but under a claim it would repeat the external call.
-	mayDiffer := res.cause == CauseUncertain && len(t.commit.Changes) > 0 && t.run.replayable()
-	if t.stage.prepared() && (res.cause == CauseStateMoved || mayDiffer) {
-		t.withdrawCommit()
+		res = t.withStore(ctx, g, t.writeAndJudge)
 	}
 	return res
 }
@@ -53,8 +60,9 @@ func (t *transaction) mayHaveOldETags(res *result) bool {
 	return res.cause == CauseStateMoved || res.dependsOnReads() && res.storeDecided()
 }
 
-// refreshETags checks the reads of a commit that the store has failed with res. It returns nil if the
-// commit has their current ETags and should be repeated, and otherwise res or what overrides it.
+// refreshETags checks the reads of a commit that the store has failed with res. It returns nil if
+// the commit has their current ETags and should be repeated, and otherwise res or what overrides
+// it.
 func (t *transaction) refreshETags(ctx context.Context, g consumer.Gate, res *result) *result {
 	var current []Read
 	var newETags bool
@@ -79,8 +87,8 @@ func (t *transaction) refreshETags(ctx context.Context, g consumer.Gate, res *re
 	return nil
 }
 
-// confirmReads checks a result that depends on reads but that no commit has validated. It returns res or
-// what overrides it.
+// confirmReads checks a result that depends on reads but that no commit has validated. It returns
+// res or what overrides it.
 func (t *transaction) confirmReads(ctx context.Context, g consumer.Gate, res *result) *result {
 	if t.run == nil || t.hung() || !res.dependsOnReads() {
 		return res

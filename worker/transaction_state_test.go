@@ -118,7 +118,7 @@ func TestTransaction_KeepsItsMethodsInItsFiles(t *testing.T) {
 			"%s: the files transaction*.go, and no others, declare methods of transaction. "+
 				"Give a new subject its own type", name)
 
-		if own {
+		if own && name != "transaction.go" { // which opens with the path that every message takes
 			require.True(t, strings.HasPrefix(file.Comments[0].Text(), "The race: "),
 				"%s must open with a comment on the race that it handles", name)
 		}

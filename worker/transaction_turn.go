@@ -33,6 +33,37 @@ func (t *transaction) joinQueue() *turn {
 	return p.turns.Join(partition, t.commit.DocumentID)
 }
 
+// awaitTurn waits for the partition's turn, if the message needs one. With group commit, the
+// message may meanwhile be called to run as a follower or to look up its record, and either can end
+// the pass. afterStoreFailure is as in [transaction.runWhenAllowed].
+func (t *transaction) awaitTurn(ctx context.Context, g consumer.Gate, afterStoreFailure bool) *result {
+	for place := t.joinQueue(); place != nil && t.turn == nil; {
+		call, res := awaitCall(ctx, g, place, t.stage.prepared())
+		solo := false
+		switch call {
+		case turns.Run:
+			if g.Failing() && place.Yield() { // messages that are likely to succeed go first
+				continue
+			}
+
+			t.turn = place
+			place.Limit(turnPatience)
+			continue
+		case turns.LookUp:
+			res = t.withStore(ctx, g, t.lookUp)
+		case turns.Follow:
+			res, solo = t.follow(ctx, g, place.Invitation(), afterStoreFailure)
+		}
+
+		if res != nil {
+			place.Leave(nil)
+			return res
+		}
+		place.Resume(solo)
+	}
+	return nil
+}
+
 // awaitCall waits until the message is called to run, to follow or to look up its record.
 // Shutdown does not end the wait of a prepared commit.
 func awaitCall(ctx context.Context, g consumer.Gate, place *turn, prepared bool) (turns.Call, *result) {
@@ -51,6 +82,15 @@ func awaitCall(ctx context.Context, g consumer.Gate, place *turn, prepared bool)
 	return place.Call(), nil
 }
 
+// endTurnAfterTry ends the turn, unless a claimed message waits for the store. The next message
+// would overtake that one, and could invalidate the reads on which its external call was based.
+func (t *transaction) endTurnAfterTry(res *result) {
+	claimWaitsForStore := t.mustHold() && res.cause == CauseUnavailable
+	if !claimWaitsForStore {
+		t.endTurn(res)
+	}
+}
+
 // endTurn lets the next message of the partition run, if this one has the turn.
 func (t *transaction) endTurn(res *result) {
 	if t.turn != nil {
@@ -59,18 +99,14 @@ func (t *transaction) endTurn(res *result) {
 	}
 }
 
-// commitWithFollowers commits a prepared run, together with waiting messages if possible. The
-// result is not nil.
-func (t *transaction) commitWithFollowers(ctx context.Context, g consumer.Gate) *result {
-	if len(t.commit.Changes) > 0 {
-		t.pipeline.manifest.recordChanges(ctx)
-	}
-
-	p, u, began := t.pipeline, t.run, time.Now()
-	defer func() { u.committing = time.Since(began) }()
-
-	if p.groups == nil || t.turn == nil || !t.turn.MayLead() || len(t.commit.Reads) == 0 || !t.canJoin() {
-		return t.commitAlone(ctx, g)
+// leadGroup commits the prepared run together with the messages that wait for its turn. It returns
+// nil if no group forms or the group's write fails. The leader has read only committed state, so it
+// can then commit alone.
+func (t *transaction) leadGroup(ctx context.Context, g consumer.Gate) *result {
+	p := t.pipeline
+	hasFollowers := p.groups != nil && t.turn != nil && t.turn.MayLead()
+	if !hasFollowers || len(t.commit.Reads) == 0 || !t.canJoin() {
+		return nil
 	}
 
 	// The leader waits without its slot, which a follower may need.
@@ -100,11 +136,6 @@ func (t *transaction) commitWithFollowers(ctx context.Context, g consumer.Gate) 
 	for _, in := range ga.invitations {
 		in.result = written
 		close(in.done)
-	}
-
-	// The leader read only committed state, so its commit is valid without the group.
-	if res == nil {
-		res = t.commitAlone(ctx, g)
 	}
 	return res
 }

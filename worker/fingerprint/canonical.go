@@ -98,7 +98,8 @@ func (c *canonicaliser) run(sel *selection, depth int) error {
 	return c.duplicate()
 }
 
-// runAndRemember is [canonicaliser.run] for a body that may be stored later, and adds it to [verified].
+// runAndRemember is [canonicaliser.run] for a body that may be stored later, and adds it to
+// [verified].
 func (c *canonicaliser) runAndRemember(sel *selection, depth int) error {
 	err := c.run(sel, depth)
 	if err == nil && !c.inexact {

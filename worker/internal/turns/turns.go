@@ -220,8 +220,8 @@ func (t *Turn[D, I]) wakeFor(c Call) {
 	t.wake <- struct{}{}
 }
 
-// startTurns begins turns in order of arrival, those that have yielded last. Only a run that directly
-// follows a commit inherits it.
+// startTurns begins turns in order of arrival, those that have yielded last. Only a run that
+// directly follows a commit inherits it.
 func (q *queue[D, I]) startTurns(limit int) {
 	for q.running < limit {
 		i := slices.IndexFunc(q.waiting, func(t *Turn[D, I]) bool { return t.call == wait && !t.yielded })

@@ -7,30 +7,50 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/steps"
 )
 
-// The race: a write whose response was lost may be stored, so a later pass must know exactly what
-// an earlier one has left, and must not mistake an abandoned write for its own. The stage records
-// the first, and a new attempt ID ensures the second.
+// The race: a write whose response was lost may be stored. Suppose that pass 1 sends a commit and
+// times out. If pass 2 repeats that commit and finds the record, the effects of the run are stored.
+// If pass 2 runs the handler again and finds the record, the effects of the new run are not stored.
+// So the stage records exactly what the previous pass has left, and each new run or claim gets a
+// new attempt ID, by which it tells its own record from an earlier one.
 //
-// No other file assigns the stage, the run, the lease, the attempt ID or the commit's claim.
-// docs/contributing/design.md explains the table, and tests check both statements.
+// No other file assigns the stage, the run, the lease, the attempt ID or the commit's claim, and a
+// test checks that.
 
-// A stage says what a transaction has, and thus where its next pass begins.
+// A stage says whether a transaction has a claim, a run and a commit, and thus where its next pass
+// begins. It does not say how a pass has ended: a committed message keeps its stage, and makes no
+// further pass. For example:
+//
+//   - A new message goes through admitted, ready, ran and prepared.
+//   - If its commit times out, it stays prepared, and the next pass repeats the same write.
+//   - If a document that it read has changed, it goes from prepared to ran, and then through ready,
+//     ran and prepared again.
+//   - A claimed message goes through admitted, ready, claiming, claimed, ranClaimed and
+//     preparedClaimed. It is prepared once the commit has replaced the claim.
+//   - If its handler fails, it goes from ranClaimed to ran as the claim is released, and to ready
+//     in the next pass.
+//
+// The SQL transaction of a run in a [TxStore] adds no stage: see [transaction.endOpenTx].
 type stage int
 
 const (
-	// stageAdmitted: the inbox record has not been looked up.
+	// stageAdmitted: the next pass looks up the inbox record, if the message needs that.
 	stageAdmitted stage = iota
-	// stageReady: there is neither a claim nor a run.
+	// stageReady: there is neither a claim nor a run. The next pass claims, if the message needs a
+	// claim, and runs.
 	stageReady
-	// stageClaiming: the claim may or may not be stored. Its write is repeated.
+	// stageClaiming: the claim may or may not be stored. The next pass repeats its write.
 	stageClaiming
-	// stageClaimed: the claim is held, and there is no run.
+	// stageClaimed: the claim is held, and there is no run. A pass that begins here releases the
+	// claim, which an earlier pass has left, and claims anew.
 	stageClaimed
 	// stageRan: there is a run, but no commit to write. The next pass discards the run.
 	stageRan
+	// stageRanClaimed is stageRan with the claim held.
 	stageRanClaimed
-	// stagePrepared: the commit holds the effects of the run. Only the commit is repeated.
+	// stagePrepared: the commit holds the effects of the run. The next pass repeats only the
+	// commit.
 	stagePrepared
+	// stagePreparedClaimed is stagePrepared with the claim held.
 	stagePreparedClaimed
 )
 
@@ -50,7 +70,8 @@ func (s stage) prepared() bool { return s == stagePrepared || s == stagePrepared
 // A transition maps each stage in which it may happen to the next.
 type transition map[stage]stage
 
-// transitions is keyed by the name of the method that makes the transition.
+// transitions is keyed by the name of the method that makes the transition. The comment of each
+// method says when that happens.
 var transitions = map[string]transition{
 	"lookedUp":    {stageAdmitted: stageReady},
 	"beginClaim":  {stageReady: stageClaiming, stageRan: stageClaiming},
@@ -90,10 +111,11 @@ func (t *transaction) newAttempt() {
 	t.commit.Attempt = rand.Text()
 }
 
-// lookedUp records that no inbox record is known to be in the way.
+// lookedUp records that the lookup has found no inbox record in the way, or was not needed.
 func (t *transaction) lookedUp() { t.advance("lookedUp") }
 
-// beginClaim prepares to write a claim, as a new attempt.
+// beginClaim prepares to write a claim, as a new attempt. It precedes every claimed run. The stage
+// is ran if a reconciler has just been asked.
 func (t *transaction) beginClaim(claim ClaimRecord, history steps.History) {
 	t.advance("beginClaim")
 	t.run = nil
@@ -107,7 +129,8 @@ func (t *transaction) claimStored(claim *ClaimRecord) {
 	t.commit.Claim = claim
 }
 
-// beginRun starts a run. pending is the state of the group that has invited the message, if any.
+// beginRun starts the run of a handler or a reconciler. For a follower in a group commit, pending
+// holds the documents as the group would commit them. Otherwise it is nil.
 func (t *transaction) beginRun(pending []Read) *run {
 	t.advance("beginRun")
 	t.run = &run{
@@ -127,7 +150,8 @@ func (t *transaction) beginRun(pending []Read) *run {
 	return t.run
 }
 
-// prepare makes valid effects the commit to write.
+// prepare makes valid effects the commit to write. It replaces a prepared commit only if a claimed
+// message is ignored after an external call: see [transaction.recordIgnored].
 func (t *transaction) prepare(effects Effects, messages []Sending) {
 	t.advance("prepare")
 
@@ -141,24 +165,27 @@ func (t *transaction) prepare(effects Effects, messages []Sending) {
 	c.Ignored = effects.ignored
 	c.Lineage.listSent(messages, effects.Messages, t.pipeline.manifest)
 
-	omit := effects.withoutRecord && t.lease == nil && !effects.resolved
-	c.WithoutRecord = omit && effects.repeatable() && !t.run.observed().stateful
-	c.ImpliedRecord = omit && !c.WithoutRecord
-	c.ReusableKey = omit
+	// A handler that wants no record still gets one unless its effects can safely be applied twice.
+	wantsNoRecord := effects.withoutRecord && t.lease == nil && !effects.resolved
+	c.WithoutRecord = wantsNoRecord && effects.repeatable() && !t.run.observed().stateful
+	c.ImpliedRecord = wantsNoRecord && !c.WithoutRecord
+	c.ReusableKey = wantsNoRecord
 }
 
-// replaceClaim makes the prepared commit complete another attempt's expired claim.
+// replaceClaim makes the prepared commit complete another attempt's expired claim, as a reconciler
+// or an operator has decided.
 func (t *transaction) replaceClaim(expired *ClaimRecord, recorded []Step) {
 	t.advance("replaceClaim")
 	t.commit.Claim = expired
 	t.commit.Steps = recorded
 }
 
-// withdrawCommit gives up the prepared commit, so that the next pass runs the handler again.
+// withdrawCommit gives up the prepared commit, so that the handler runs again. Usually a read is
+// outdated, or a new run may return other changes.
 func (t *transaction) withdrawCommit() { t.advance("withdrawCommit") }
 
-// discardRun drops the run. The next one is a new attempt, so it cannot mistake a late write of
-// this one for its own.
+// discardRun drops the run, before the next one or after its group has failed. The next run is a
+// new attempt, so it cannot mistake a late write of this one for its own.
 func (t *transaction) discardRun() {
 	t.advance("discardRun")
 	t.run = nil
@@ -171,7 +198,9 @@ func (t *transaction) claimCompleted() {
 	t.forgetLease()
 }
 
-// dropClaim forgets the claim without writing it, along with any commit that depends on it.
+// dropClaim forgets the claim without writing it, along with any commit that depends on it. The
+// claim has been released, lost, or left to a hung handler. In the stage prepared, it is the
+// expired claim that the commit was to replace, and another attempt has taken it over.
 func (t *transaction) dropClaim() {
 	t.advance("dropClaim")
 	t.commit.Claim = nil

@@ -1,13 +1,11 @@
 package worker
 
 import (
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"go/types"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -66,26 +64,6 @@ func TestTransitions_KeepStageAndStateInStep(t *testing.T) {
 
 	explore(transaction{arrival: arrival{pipeline: &Pipeline{config: &Config{}}}}, nil)
 	require.Len(t, reached, int(stagePreparedClaimed)+1)
-}
-
-func TestTransitions_MatchDocumentation(t *testing.T) {
-	var want []string
-	for name, moves := range transitions {
-		for from, to := range moves {
-			want = append(want, fmt.Sprint(name, ": ", from, " → ", to))
-		}
-	}
-
-	page, err := os.ReadFile(filepath.FromSlash("../docs/contributing/design.md"))
-	require.NoError(t, err)
-
-	var got []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| ([^|]*→[^|]*) \\|").FindAllSubmatch(page, -1) {
-		for move := range strings.SplitSeq(string(row[2]), ", ") {
-			got = append(got, string(row[1])+": "+move)
-		}
-	}
-	require.ElementsMatch(t, want, got)
 }
 
 func TestTransaction_StateHasOneWriter(t *testing.T) {

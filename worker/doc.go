@@ -4,6 +4,18 @@
 // Most programs use a small part of this package. This tour names the preferred call for each task,
 // and the examples run.
 //
+// # How a message is applied once
+//
+// The worker derives the message's key and a hash of its content, and runs the handler. It then
+// creates the key's inbox record, which holds the hash, in one atomic write with the handler's
+// effects. If the record exists, Cosmos DB answers 409 Conflict and stores nothing. [Judge] then
+// compares the hashes: a duplicate is completed, and other content is dead-lettered as
+// ContentConflict. A message is completed only after the write, so a crash between the two leads to
+// a redelivery that finds the record.
+//
+// To read the code, start at the top of transaction.go, which follows a message through admit, run,
+// create, judge and settle.
+//
 // # Write a handler
 //
 // [Typed] turns a function into a [Handler] that decodes the JSON body. The function returns the
@@ -43,8 +55,8 @@
 //
 // # Decline or retry
 //
-// [Ignore] completes a message without effects, and [Reject] dead-letters it. [Unavailable] makes it
-// wait for a dependency, and [RetryAfter] for a time. Other errors are retried with backoff and
+// [Ignore] completes a message without effects, and [Reject] dead-letters it. [Unavailable] makes
+// it wait for a dependency, and [RetryAfter] for a time. Other errors are retried with backoff and
 // eventually dead-lettered.
 //
 // # Run, serve and test
@@ -64,8 +76,9 @@
 //	}
 //	return w.Run(ctx) // until ctx ends
 //
-// The remaining names are for tools, such as [Pipeline] and [Result], and for store implementations,
-// such as [Store], [Commit] and [Record]. docs/guides/guarantees.md states the guarantee and its limits.
+// The remaining names are for tools, such as [Pipeline] and [Result], and for store
+// implementations, such as [Store], [Commit] and [Record]. docs/guides/guarantees.md states the
+// guarantee and its limits.
 //
 // # Terms
 //

@@ -48,7 +48,8 @@ const (
 	maxProperty    = 1024
 )
 
-// noteOf builds the note for a result, with every string sanitised and truncated.
+// noteOf returns the reason, description and properties of the dead letter for a result, with every
+// string sanitised and truncated.
 func noteOf(r Result, program, version string) consumer.Note {
 	n := consumer.Note{
 		Reason:      textfmt.Clip(r.Reason, maxReason),

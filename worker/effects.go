@@ -138,7 +138,10 @@ func Upsert(id string, content []byte) Change {
 	return Change{Kind: ChangeUpsert, ID: id, Content: content}
 }
 
-// Replace returns a change that replaces a document if its ETag still matches.
+// Replace returns a change that replaces a document if its ETag still matches. In Cosmos DB, even
+// the commit of a handler that only reads the document changes its ETag. So a slow handler among
+// frequent readers should use [Doc.Save] or [Upsert], which depend only on the content that it
+// read.
 func Replace(id string, content []byte, etag string) Change {
 	return Change{Kind: ChangeReplace, ID: id, Content: content, ETag: etag}
 }
@@ -188,6 +191,10 @@ func Increment(path string, by int64) PatchOperation { return PatchOperation{Pat
 // SetVersion returns e with a [Version] for one upserted, patched or deleted document. Call it
 // after adding the changes. It writes the value into a patch; the content of an upsert must already
 // have it.
+//
+// In Cosmos DB, a versioned upsert or delete costs one read, unless the handler has read the
+// document. If the document is absent, checking for the tombstone of a versioned delete adds a read
+// and up to two operations.
 func (e Effects) SetVersion(document, path string, value int64) Effects {
 	e.twoVersions = e.twoVersions || e.Version != nil && e.Version.Document != document
 	e.Version = &Version{Document: document, Path: path, Value: value}

@@ -124,7 +124,7 @@ func checkCondition(c Change) error {
 }
 
 // HasSenderTTL reports whether Content has a top-level ttl member only because the handler passed
-// an object of the message through. A [Store] in which that member expires the document rejects the
+// an object of the message through. A [Store] in which that member expires the document fails the
 // change. The pipeline sets this when it prepares a commit.
 func (c Change) HasSenderTTL() bool { return c.senderTTL }
 

@@ -121,7 +121,7 @@ func checkChange(c Change, withoutRecord bool) error {
 	return nil
 }
 
-// checkChangeID rejects the ids of inbox records, parts and journal entries. An id derived from a
+// checkChangeID forbids the ids of inbox records, parts and journal entries. An id derived from a
 // key is allowed even if it begins with a tilde, because an entity often has its partition's id.
 func checkChangeID(id string) error {
 	switch {

@@ -7,12 +7,25 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/turns"
 )
 
-// Group commit lets the messages that contend for a document share one store round trip.
+// Group commit lets the messages that contend for a document share one store round trip:
+//
+//  1. Message first loads a counter of 0 and saves 1. Its commit is held back.
+//  2. Message second, which was waiting, loads the pending 1 and saves 2.
+//  3. One write stores both inbox records, any outboxes, and the counter 2. Only then is either
+//     message settled, or anything sent.
 //
 // The leader is the message that has the partition's turn. Once its commit is prepared, it invites
-// the waiting messages one by one. Each of these followers runs against the group's pending writes
-// and offers its commit. The leader then writes them all. If that fails, it commits alone, and the
-// followers, which have kept their places in the queue, discard their runs.
+// the waiting messages one by one, during [turns.GroupWindow]. Each of these followers runs against
+// the group's pending writes and offers its commit. The leader then writes them all. Runs do not
+// overlap, so they stay serializable.
+//
+// If the write fails, the leader commits alone. The followers have kept their places in the queue,
+// and run again without using up a retry. [turns.Turn.RecordGroup] then shrinks the groups until
+// one succeeds. If a duplicate was the cause, waiting messages look up their inbox records for a
+// while.
+//
+// A follower whose commit cannot join, because of [transaction.canJoin] or [Group.Add], commits
+// alone in its own turn. If it has read documents, it runs again first.
 
 // followerTimeout is how long a leader waits for one follower's run.
 const followerTimeout = 2 * turns.GroupWindow
@@ -39,7 +52,7 @@ type groupResult struct {
 	charge float64
 }
 
-// A gathering is a group as its leader sees it.
+// A gathering is a group that its leader is putting together.
 type gathering struct {
 	group       Group         // nil after a call panicked or hung
 	members     []string      // document ids, beginning with the leader's

@@ -12,21 +12,23 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// An arrival is an admitted message and the commit that stands for it at one location in the store.
-// The store's responses are judged against it. It has no stage, and a copy is independent.
+// An arrival is an admitted message together with its commit, at one location in the store. The
+// store's responses are judged against it. A copy is independent of the original.
 type arrival struct {
 	pipeline *Pipeline
 	message  Message
 	commit   Commit
 	// request is true if the message stands for a [Request].
 	request bool
-	sent    sentBody
+	// sent is the body of an HTTP request as its client sent it, and otherwise zero.
+	sent sentBody
 
+	// path holds the type by which each router has chosen the handler.
 	path  route
 	route string // the names in path, joined by slashes
 }
 
-// newArrival returns the arrival of a message under the current settings.
+// newArrival returns m at its location under the current settings. Its commit has no effects yet.
 func newArrival(p *Pipeline, m *Message, request bool) arrival {
 	return arrival{
 		pipeline: p,
@@ -81,7 +83,7 @@ func (a *arrival) recordKey() recordKey {
 	return recordKey{a.commit.PartitionKey(), a.commit.DocumentID}
 }
 
-// relocate moves the arrival to l. A message with a record at an earlier location is judged,
+// relocate moves the message to l. A message with a record at an earlier location is judged,
 // claimed and relayed there.
 func (a *arrival) relocate(l location) {
 	id := l.key.DocumentID()
@@ -93,7 +95,7 @@ func (a *arrival) relocate(l location) {
 	a.commit.Partition = l.partition
 }
 
-// find reads the inbox record at the arrival's location.
+// find reads the inbox record at the message's location.
 func (a *arrival) find(ctx context.Context) (Record, error) {
 	return a.pipeline.find(ctx, a.commit.Partition, a.commit.DocumentID)
 }
@@ -103,12 +105,14 @@ func (a *arrival) find(ctx context.Context) (Record, error) {
 // is harmless.
 const sequenceRecordTTL = 24 * time.Hour
 
-// commitToWrite returns the commit to write. It gives an unversioned WithoutRecord commit in a
-// session a record for this one message. Otherwise a write that timed out could land after the next
-// message's. The record is not the key's, so senders can still reuse keys.
+// commitToWrite returns a.commit, except for a WithoutRecord commit without a version in a session.
+// That gets an inbox record for this one message. Suppose that the write of message 1 times out and
+// is repeated, and message 2 then changes the same document. Without the record, the first write
+// could land last and undo message 2. The record is not the key's, so senders can still reuse keys.
 func (a *arrival) commitToWrite() Commit {
 	c := a.commit
-	if !a.pipeline.config.Sessions || !c.WithoutRecord || c.Version != nil || c.SequenceNumber == 0 {
+	mayLandTwice := c.WithoutRecord && c.Version == nil
+	if !a.pipeline.config.Sessions || !mayLandTwice || c.SequenceNumber == 0 {
 		return c
 	}
 
@@ -143,7 +147,8 @@ func (a *arrival) outgoingScope(ctx context.Context, effects Effects) string {
 // maxDifferences limits the paths listed for a content conflict.
 const maxDifferences = 20
 
-// judge returns the result for a store's response.
+// judge turns a store's response into the result of the pass. [Judge] decides, and the rest is the
+// cause, the reason code and the text for a dead letter.
 func (a *arrival) judge(o Outcome) *result {
 	if o.Existing == nil {
 		if j := Judge(a.commit, o, nil); j.Committed() {
@@ -153,23 +158,28 @@ func (a *arrival) judge(o Outcome) *result {
 	return a.judgeUnwritten(o)
 }
 
-// judgeUnwritten is [arrival.judge] for a response that has found a record, or has written nothing.
+// judgeUnwritten is [arrival.judge] for a response that has found a record, as after a 409, or has
+// written nothing.
 func (a *arrival) judgeUnwritten(o Outcome) *result {
 	p, existing := a.pipeline, o.Existing
-	arrived := a.commit
+
+	// The routers may have changed since the record was stored, so the types are made comparable.
+	incoming := a.commit
 	if existing != nil {
-		arrived.Route = a.path.comparableTo(existing.Route, a.commit.Route, a.message)
+		incoming.Route = a.path.comparableTo(existing.Route, a.commit.Route, a.message)
 	}
 
-	resent := existing != nil && a.sent.matches(existing, &a.message)
-	if resent {
-		maps.DeleteFunc(arrived.Route, func(source, _ string) bool { return followsFromRequest(source) })
+	// An HTTP request with the very same body is a repeat, whatever its hash is now: see
+	// [sentBody].
+	sameHTTPBody := existing != nil && a.sent.matches(existing, &a.message)
+	if sameHTTPBody {
+		maps.DeleteFunc(incoming.Route, func(source, _ string) bool { return followsFromRequest(source) })
 	}
 
 	r := result{outcome: o}
-	r.judgement = Judge(arrived, o, func(parameters fingerprint.Parameters) (fingerprint.Fingerprint, error) {
+	r.judgement = Judge(incoming, o, func(parameters fingerprint.Parameters) (fingerprint.Fingerprint, error) {
 		f, err := p.admitter.Rehash(a.message, parameters)
-		if resent {
+		if sameHTTPBody {
 			f, err = *existing.Fingerprint, nil
 		}
 		r.arrivedHash = f.Hash
@@ -183,14 +193,16 @@ func (a *arrival) judgeUnwritten(o Outcome) *result {
 			"The key %s was committed by the program %s, so %s has not applied this message. Give each program "+
 				"its own WORKER_CONSUMER and try again. If %[2]s is a former name, discard it.",
 			a.commit.Key, existing.Program, a.commit.Program))
-	case r.judgement.Committed():
+	case r.judgement.Committed(): // the message will be completed
 		return r.as(CauseCommitted, "", otherProgramWarning(a.commit, *existing))
-	case r.judgement == Conflict && p.leases.grace.covers(existing.Claim):
+	case r.judgement == Conflict && p.leases.grace.covers(existing.Claim): // its holder may yet release it
 		return r.inProgress(lapsedInOutage)
 	case r.judgement == Conflict:
 		r.differences = p.differences(a.message, *existing)
 	}
 
+	// Nothing is committed for this message. CauseConflict dead-letters it, and the other causes
+	// below retry it.
 	cause := CauseConflict
 	detail := p.describe(Result{
 		Commit:      a.commit,
@@ -202,7 +214,7 @@ func (a *arrival) judgeUnwritten(o Outcome) *result {
 
 	switch r.judgement {
 	case Conflict:
-		source := routeMismatch(arrived.Route, existing.Route)
+		source := routeMismatch(incoming.Route, existing.Route)
 		switch sameBody := r.arrivedHash == existing.Fingerprint.Hash; {
 		case sameBody && existing.outside(a.commit.PartitionKey()):
 			detail = fmt.Sprintf(
@@ -214,7 +226,7 @@ func (a *arrival) judgeUnwritten(o Outcome) *result {
 			detail = fmt.Sprintf(
 				"The key %s was used for a message of type %+q, and this one has type %+q (%s) with the same body. "+
 					"Nothing was changed. Send it under a new key, or discard it.",
-				a.commit.Key, existing.Route[source], arrived.Route[source], source)
+				a.commit.Key, existing.Route[source], incoming.Route[source], source)
 		}
 	case InProgress:
 		cause = CauseInProgress

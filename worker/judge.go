@@ -8,7 +8,8 @@ import (
 )
 
 // A Judgement interprets the outcome of a commit. Every conclusion that a message is already
-// committed comes from [Judge].
+// committed comes from [Judge]. The worker completes a message whose judgement is
+// [Judgement.Committed], and dead-letters a [Conflict].
 type Judgement int
 
 // The judgements. Created, Own, Redelivered, Duplicate and Stale mean that the message is known to
@@ -22,7 +23,8 @@ const (
 	Redelivered
 	// Duplicate: equal content was committed for another message.
 	Duplicate
-	// Conflict: different content, or a different routed type or partition, is stored under the key.
+	// Conflict: different content, or a different routed type or partition, is stored under the
+	// key.
 	Conflict
 	// HashMissing: the stored document carries no hash that can be compared.
 	HashMissing
@@ -72,10 +74,12 @@ func (j Judgement) Committed() bool {
 	return j == Created || j == Own || j == Redelivered || j == Duplicate || j == Stale
 }
 
-// Rehash computes the incoming message's fingerprint with a stored record's parameters.
+// Rehash computes the incoming message's fingerprint with a stored record's parameters. These say
+// which parts of a body are hashed, and may differ from the current settings.
 type Rehash func(fingerprint.Parameters) (fingerprint.Fingerprint, error)
 
-// Judge interprets the outcome of a commit. It is a pure function.
+// Judge interprets the outcome of a commit. If the inbox record existed, which Cosmos DB reports as
+// 409 Conflict, [JudgeRecord] decides. It is a pure function.
 func Judge(c Commit, o Outcome, rehash Rehash) Judgement {
 	switch {
 	case o.Stale:
@@ -85,12 +89,15 @@ func Judge(c Commit, o Outcome, rehash Rehash) Judgement {
 	case o.Existing == nil && o.Blocking != "":
 		return Blocked
 	case o.Existing == nil:
-		return 0
+		return 0 // the store has reported neither a write nor a record
 	}
 	return JudgeRecord(c, *o.Existing, rehash)
 }
 
-// JudgeRecord compares a message with the record stored under its document ID.
+// JudgeRecord compares a message with the record stored under its document ID. If their hashes
+// differ, the message is a [Conflict]. If they are equal, it is committed already, and is [Own],
+// [Redelivered] or a [Duplicate], according to who wrote the record. The other judgements concern
+// claims, versions, and records that are damaged or belong to something else.
 func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 	if r.Key != "" && r.Key != c.Key.String() {
 		return OtherKey
@@ -106,12 +113,17 @@ func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 		return HashMissing
 	}
 
-	if r.Claim != nil && (r.Claim.Released || len(r.Steps) == 0 && !r.InDoubt()) {
-		return ClaimExpired // it has made no call, so its content binds no other attempt
+	// A claim without an external call leaves the key free for any content.
+	madeNoCall := r.Claim != nil && (r.Claim.Released || len(r.Steps) == 0 && !r.InDoubt())
+	if madeNoCall {
+		return ClaimExpired
 	}
 
+	// A record with this run's attempt ID is its own write, whose response was lost.
 	own := c.Attempt != "" && r.Attempt == c.Attempt
 	if !own {
+		otherTypeOrPartition := routeMismatch(c.Route, r.Route) != "" || r.outside(c.PartitionKey())
+
 		arrived, err := rehash(r.Fingerprint.Parameters)
 		switch {
 		case errors.Is(err, fingerprint.ErrUnknownParameters):
@@ -121,11 +133,12 @@ func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 			return Conflict
 		case arrived.Hash != r.Fingerprint.Hash:
 			return Conflict
-		case (routeMismatch(c.Route, r.Route) != "" || r.outside(c.PartitionKey())) && !sameMessage(c, r):
+		case otherTypeOrPartition && !sameMessage(c, r):
 			return Conflict
 		}
 	}
 
+	// From here on, the content is equal.
 	if r.Claim != nil {
 		return ClaimExpired
 	}

@@ -71,7 +71,7 @@ func originOf(m *Message, request bool) Lineage {
 	}
 
 	operation := m.Subject
-	if i := strings.IndexAny(operation, "?#"); i >= 0 { // a query string may hold a token
+	if i := strings.IndexAny(operation, "?#"); i >= 0 { // a query string may hold a secret
 		operation = operation[:i]
 	}
 	return Lineage{Operation: textfmt.Clip(operation, maxLabel)}

@@ -14,7 +14,8 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// A location is where one generation of settings stores a message's inbox record.
+// A location is the key and partition under which one generation of settings stores a message's
+// inbox record. A message has several only after a manifest migration.
 type location struct {
 	key       identity.Key
 	partition string
@@ -49,7 +50,8 @@ type located struct {
 	other identity.Key
 }
 
-// find returns the inbox record of a, which is nil if the message cannot be read.
+// find returns the inbox record of a, from the first earlier location that has one, or else from
+// the current location. a is nil if the message cannot be read.
 func (l *locator) find(ctx context.Context, a *arrival) (located, error) {
 	p := l.pipeline
 
@@ -68,6 +70,7 @@ func (l *locator) find(ctx context.Context, a *arrival) (located, error) {
 		case err != nil:
 			return located{}, err
 		case record.outside(cmp.Or(at.partition, record.DocumentID)), record.ordinary(), p.manifest.foreign(&record):
+			// It belongs to another partition or program, or is no inbox record.
 		case a != nil && l.refines(at) && at.refinement.separates(*a, at.location, record):
 			other = at.key
 		default:
@@ -98,10 +101,13 @@ func (l *locator) refines(at earlierLocation) bool {
 // passed over, because a replica of an earlier release could take it over for a copy of this one.
 func (l *locator) supersedes(ctx context.Context, at earlierLocation, earlier Record) (bool, error) {
 	// A [TxStore] has one record per key, whatever the partition.
-	if earlier.Claim == nil || at.key == l.home.key && (at.partition == l.home.partition || l.pipeline.txs != nil) {
+	sameRecord := at.key == l.home.key && (at.partition == l.home.partition || l.pipeline.txs != nil)
+	if earlier.Claim == nil || sameRecord {
 		return false, nil
 	}
-	if l.refines(at) && l.pipeline.claimsOn() && len(earlier.Steps) == 0 && !earlier.InDoubt() {
+
+	madeNoCall := len(earlier.Steps) == 0 && !earlier.InDoubt()
+	if madeNoCall && l.refines(at) && l.pipeline.claimsOn() {
 		return true, nil
 	}
 
@@ -112,12 +118,13 @@ func (l *locator) supersedes(ctx context.Context, at earlierLocation, earlier Re
 	return err == nil && !record.ordinary() && record.Attempt != earlier.Attempt, err
 }
 
-// forbidsRunAt reports whether a run at an earlier location would miss the documents that the
-// current settings give the message, or its record there. A partition that is the message's own has
-// no documents, and in a [TxStore] no partition has any.
+// forbidsRunAt reports whether a claim at an earlier location must move to the current one before
+// the handler runs. A run there would miss the message's record at the current location, or the
+// documents in its current partition. A partition that is the message's own has no documents, and
+// in a [TxStore] no partition has any.
 func (l *locator) forbidsRunAt(at earlierLocation) bool {
-	return at.superseded ||
-		l.pipeline.txs == nil && at.partition != l.home.partition && l.home.partition != l.homeID
+	homeHasDocuments := l.pipeline.txs == nil && l.home.partition != l.homeID
+	return at.superseded || homeHasDocuments && at.partition != l.home.partition
 }
 
 // isEarlier reports whether at is an earlier location.

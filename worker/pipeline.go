@@ -178,8 +178,8 @@ func (p *Pipeline) Preview(ctx context.Context, m *azservicebus.ReceivedMessage)
 	return preview
 }
 
-// preview is [Pipeline.Preview]. It leaves t at the location of the record. mustMove is true if no
-// handler may run there.
+// preview is [Pipeline.Preview]. It leaves t at the location of the record. mustMove is true if
+// that is an earlier location at which no handler may run.
 func (p *Pipeline) preview(
 	ctx context.Context,
 	m *azservicebus.ReceivedMessage,
@@ -201,8 +201,9 @@ func (p *Pipeline) preview(
 
 	// Only a commit shows whether an ordinary document is in the way or is the message's target.
 	blocked := m.DeadLetterReason != nil && *m.DeadLetterReason == reason.StoredHashMissing
+	mayBeTarget := err == nil && record.ordinary() && p.sharesPartitions() && !blocked
 	switch {
-	case errors.Is(err, ErrNotFound), err == nil && record.ordinary() && p.sharesPartitions() && !blocked:
+	case errors.Is(err, ErrNotFound), mayBeTarget:
 		return t, t.export(&result{detail: describeOther(found.other)}), mustMove
 	case err != nil:
 		return t, t.export(storeFailed(ctx, err, t.runs)), mustMove

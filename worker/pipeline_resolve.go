@@ -152,7 +152,8 @@ func findingError(claim Record, r Result) error {
 	}
 }
 
-// findingAbout returns a finding that writes what the attempt of an ended claim would have.
+// findingAbout returns a finding about a claim whose attempt has ended. The message is not at hand,
+// so its commit is rebuilt from the claim.
 func (p *Pipeline) findingAbout(ctx context.Context, claim Record) (*finding, error) {
 	if err := p.manifest.verify(ctx); err != nil {
 		return nil, err

@@ -56,7 +56,7 @@ const (
 	CauseRejected Cause = Cause(policy.CauseRejected)
 	// CauseConflict: the stored record does not match this message.
 	CauseConflict Cause = Cause(policy.CauseConflict)
-	// CauseUnstorable: the store permanently rejects the message.
+	// CauseUnstorable: the store can never hold the message.
 	CauseUnstorable Cause = Cause(policy.CauseUnstorable)
 	// CauseInvalidEffects: the handler's effects failed validation.
 	CauseInvalidEffects Cause = Cause(policy.CauseInvalidEffects)

@@ -16,7 +16,7 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// A result ends a pass. A step that overrides one returns another instead of changing it. Fields
+// A result ends a pass. It is never changed: a function that overrides one returns another. Fields
 // without a comment are as in [Result].
 type result struct {
 	cause      Cause
@@ -32,9 +32,10 @@ type result struct {
 
 	// replay is the outbox that a duplicate has found, or nil.
 	replay *Unsent
-	// refused is [UncertainError.Refused].
+	// refused is true if the store has failed a write although it passes probes, so either the
+	// store or the message may be at fault: see [UncertainError.Refused].
 	refused bool
-	// notStarted is true if a step was not allowed to begin.
+	// notStarted is true if the gate did not let a run, a store call or a wait go ahead.
 	notStarted bool
 	// beforeDoubt is the cause that CauseClaimExpired replaced.
 	beforeDoubt Cause
@@ -65,8 +66,8 @@ func (r result) inProgress(detail string) *result {
 	return r.as(CauseInProgress, "", detail)
 }
 
-// withDetailOf returns r. A denial says nothing about the message itself, so it is completed with
-// what the earlier result said.
+// withDetailOf returns r. If r says only that something was not started, as at shutdown, it tells
+// nothing about the message itself, so the earlier result's explanation fills the gaps.
 func (r *result) withDetailOf(earlier *result) *result {
 	if !r.notStarted {
 		return r
@@ -123,12 +124,13 @@ func (r *result) declines() bool {
 	return false
 }
 
-// failedInStore reports whether the store has failed on this one message.
+// failedInStore reports whether the store has failed on this one message, as opposed to an outage.
 func (r *result) failedInStore() bool {
 	return r.cause == CauseUnstorable || r.cause == CauseUncertain && r.judgement == 0
 }
 
-// storeDecided reports whether the result rests on state that the store saw after the run.
+// storeDecided reports whether the result rests on state that the store saw after the run, such as
+// a false patch condition.
 func (r *result) storeDecided() bool {
 	_, uncertain := errors.AsType[*UncertainError](r.err)
 	return uncertain || errors.Is(r.err, ErrConditionFailed)
@@ -181,7 +183,7 @@ func storeFailed(ctx context.Context, err error, runs int) *result {
 
 	e, moved := errors.AsType[*StateMovedError](err)
 	switch {
-	case !moved || r.cause != CauseStateMoved:
+	case !moved || r.cause != CauseStateMoved: // classify has said it all
 	case e.Document == "": // in a [TxStore]
 		return r.as(r.cause, r.reason, fmt.Sprintf(
 			"The handler ran %d times, and its transaction kept conflicting with others: %v. Nothing was stored. "+
@@ -206,8 +208,8 @@ func handlerFailed(ctx context.Context, err error, runs int) *result {
 		return r.inDoubt(e.detail)
 	}
 	if cause := context.Cause(ctx); cause != nil {
-		// A dependency that hangs is as unavailable as one that fails, so the handler's word
-		// counts.
+		// A dependency that hangs is as unavailable as one that fails, so the error keeps the
+		// handler's [Unavailable].
 		if _, ok := errors.AsType[*DependencyError](err); ok {
 			cause = fmt.Errorf("%w: %w", cause, err)
 		}
@@ -287,7 +289,7 @@ func interrupted(cause error) *result {
 	return r.as(CauseStopped, "", "")
 }
 
-// denied returns the result for an error from a [consumer.Gate].
+// denied returns the result for an error from a [consumer.Gate], which has not let the pass go on.
 func denied(err error) *result {
 	if d, ok := errors.AsType[*consumer.Denial](err); ok {
 		return &result{cause: Cause(d.Cause), reason: d.Reason, detail: d.Detail, err: d.Err, notStarted: true}

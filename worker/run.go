@@ -16,8 +16,8 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/turns"
 )
 
-// A run is one call of a handler or reconciler, and the transaction that it prepares. It is the
-// message's Reader.
+// A run is one call of a handler or reconciler, with the documents that it has read and the effects
+// that it has returned. It is the message's Reader.
 type run struct {
 	pipeline  *Pipeline
 	partition string
@@ -31,7 +31,8 @@ type run struct {
 	insideUnclaimed atomic.Int32
 	// reconciled holds the steps as far as they are known, while a reconciler is asked.
 	reconciled atomic.Pointer[steps.Ledger]
-	// freedStep is true if the finished run has failed for want of a call that the next may make.
+	// freedStep is true if the finished run has failed while a [Once] step was withheld, and the
+	// next run may make that call: see [transaction.judgeWithheld].
 	freedStep bool
 	// stopped is true once drain, which may be nil, has kept a step from beginning.
 	drain   *drain.Drain
@@ -61,13 +62,13 @@ type run struct {
 	failures map[handlerCall]storeFailure
 }
 
-// observations are what a run has learned from the store and from routers.
+// observations are a run's reads, its route and their cost.
 type observations struct {
 	reads   []Read // the first protected read of each document
 	queried []Read // the results of queries
 	// changed is the id of a document that the run saw in two versions.
 	changed string
-	// usedCache is true if an inherited document was read. Another replica may have changed it.
+	// usedCache is true if a cached document was read. Another replica may have changed it.
 	usedCache bool
 	// stateful is true after any read, protected or not.
 	stateful bool
@@ -119,11 +120,17 @@ func (u *run) change(id string) Change {
 // replayable reports whether another run would repeat no claimed call.
 func (u *run) replayable() bool { return u.lease == nil || u.lease.ledger.State().Replayable }
 
-// failedReadCheck reports whether err is the failure of a condition that the engine derived from
-// the read set, or a conflict between transactions, as opposed to an ETag that the handler passed.
+// failedReadCheck reports whether err is the failure of a condition that the worker derived from
+// the read set, or a conflict between SQL transactions. An ETag that the handler passed is neither.
 func (u *run) failedReadCheck(err error) bool {
 	moved, ok := errors.AsType[*StateMovedError](err)
-	return ok && (u.tx != nil || hasRead(u.observed().reads, moved.Document) && u.change(moved.Document).ETag == "")
+	if !ok {
+		return false
+	}
+
+	wasRead := hasRead(u.observed().reads, moved.Document)
+	handlersETag := u.change(moved.Document).ETag != ""
+	return u.tx != nil || wasRead && !handlersETag
 }
 
 func findRead(reads []Read, id string) (Read, bool) {
@@ -217,8 +224,10 @@ func (u *run) readFailed() {
 	}
 }
 
-// keepTurn lifts the limit on the turn of a run that has begun to depend on state, if losing a race
-// would leave it in doubt. Its first [Once] step restores the limit.
+// keepTurn lifts the time limit on the turn of a claimed run that is reading and has not used
+// [Once]. The worker cannot tell whether the read comes before or after the run's external call. If
+// the next message changed the document, the run could neither commit nor be repeated, and would be
+// in doubt. The run's first Once step restores the limit.
 func (u *run) keepTurn() {
 	if u.turn != nil && u.lease != nil && !u.lease.ledger.UsesSteps() {
 		u.turn.Keep()
@@ -255,11 +264,12 @@ func (u *run) footprint(res *result, home string) *turns.Footprint[Read] {
 
 	f := &turns.Footprint[Read]{Lost: res.cause == CauseStateMoved}
 
-	// Readers of one document get in each other's way only while they commit. If that is the
-	// smaller part of their time, being newETags costs less than taking turns.
-	shares := !claims && res.cause == CauseCommitted && u.running > 2*u.committing
+	// Readers of one document get in each other's way only while they commit. If their handlers
+	// take more than twice as long as their commits, refreshing ETags costs less than taking turns.
+	// So their reads are not reported, and they run side by side.
+	sideBySide := !claims && res.cause == CauseCommitted && u.running > 2*u.committing
 	for _, read := range u.observed().reads {
-		if !shares || u.change(read.ID).ID != "" {
+		if !sideBySide || u.change(read.ID).ID != "" {
 			f.Reads = append(f.Reads, read.ID)
 		}
 	}
@@ -272,8 +282,9 @@ func (u *run) footprint(res *result, home string) *turns.Footprint[Read] {
 
 	switch {
 	case claims:
-		// A claimed run acts on its reads before the commit validates them, so it never inherits.
-		// Its writes count as reads, because the next message may be the first that reads.
+		// A claimed run acts on its reads before the commit validates them, so it gets no cached
+		// documents. Its writes count as reads, because the next message may be the first that
+		// reads.
 		f.Reads = append(f.Reads, f.Changes...)
 	case res.outcome.Written != nil:
 		f.Written = res.outcome.Written.Documents
@@ -289,7 +300,7 @@ func (u *run) commitCall() func(context.Context, Commit) (Outcome, error) {
 	return u.pipeline.store.Commit
 }
 
-// closeTx rolls back what the run has not committed, and keeps it out of any later commit.
+// closeTx rolls back the run's uncommitted SQL, and keeps it out of any later commit.
 func (u *run) closeTx() {
 	if u.tx != nil {
 		u.tx.Close()
@@ -312,8 +323,9 @@ func (u *run) writeFailed(ctx context.Context, err error, runs int) *result {
 	return storeFailed(ctx, err, runs)
 }
 
-// failedAddedCheck reports whether the run failed a check that the engine added. The handler set no
-// such condition, so callers of Process do not expect to retry it. u may be nil.
+// failedAddedCheck reports whether the run has failed a check that the worker added: a document was
+// outdated although the handler set no condition on it, or may have been because it was cached. u
+// may be nil.
 func (u *run) failedAddedCheck(res *result) bool {
 	return res.cause == CauseStateMoved && u != nil && (u.failedReadCheck(res.err) || u.observed().usedCache)
 }
@@ -321,8 +333,12 @@ func (u *run) failedAddedCheck(res *result) bool {
 // forbidsRerun reports whether a claim in doubt needs an operator after its commit has lost a race.
 // A rollback for an outage is no race: like a lost connection, it is left to the policy.
 func (u *run) forbidsRerun(res *result) bool {
-	return u.pipeline.config.Claim.OnExpired == Intervene ||
-		u.calledWithoutOnce() && u.failedReadCheck(res.err) && !errors.Is(res.err, errTxAbandoned)
+	if u.pipeline.config.Claim.OnExpired == Intervene {
+		return true
+	}
+
+	lostRace := u.failedReadCheck(res.err) && !errors.Is(res.err, errTxAbandoned)
+	return u.calledWithoutOnce() && lostRace
 }
 
 // calledWithoutOnce reports whether a claimed run without steps has returned effects. Its call is

@@ -38,7 +38,8 @@ type QueryResult struct {
 //
 // A query sees every completed commit, or fails. It is not serializable: if the handler changes a
 // returned document, that change is conditional on the version returned, but other documents may
-// start or stop matching before the commit.
+// start or stop matching before the commit. To prevent that, let the handlers concerned all load
+// and save one common document. Only one of two overlapping runs can then commit.
 //
 // A failed query fails the run even if the handler drops the error, unless the same query succeeds
 // later in the run, ctx has ended, or the error is [ErrQueryTooLarge].

@@ -56,7 +56,8 @@ func (u *run) Read(ctx context.Context, id string) (State, error) {
 	return state, err
 }
 
-// readCached serves the first read of a document from the previous commit, if that wrote it.
+// readCached serves the first read of a document from the partition's previous commit, if that
+// wrote it. This saves a read, and is safe because the run's own commit validates the document.
 func (u *run) readCached(id string) (State, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -107,6 +108,7 @@ var claimedReadBackoff = backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * t
 // would repeat. It therefore retries through an outage for half of its remaining time, leaving the
 // rest to the handler. If the store still fails, the claim stays in doubt.
 func (u *run) readStore(ctx context.Context, read func(context.Context) (cost, error)) error {
+	// A run without a key or a partition has nothing that it could read.
 	if err := u.exemption.revoke(); err != nil {
 		return err
 	}
@@ -152,13 +154,9 @@ func (u *run) tryRead(ctx context.Context, read func(context.Context) (cost, err
 	return err
 }
 
-// A run depends on the content that it read, and an ETag only stands for that. Cosmos DB validates
-// a read by writing the document, so every reader changes the ETag. If the content is still the
-// same, the run is newETags to the new ETag instead of being repeated. The commit validates all
-// ETags together, so the run remains one that could have happened at that moment.
-
 const (
-	// maxETagRefreshes bounds how often in a row a run is newETags. Each race lasts one round trip.
+	// maxETagRefreshes bounds how often in a row the ETags of a run are refreshed. After that the
+	// handler runs again. Each refresh can lose only to a write within one round trip.
 	maxETagRefreshes = 32
 	// maxConcurrentReads bounds the requests of one refresh.
 	maxConcurrentReads = 16
@@ -178,8 +176,8 @@ func sameState(a, b State) bool {
 	return bytes.Equal(a.Content, b.Content) || sameJSON(a.Content, b.Content)
 }
 
-// sameJSON compares numbers exactly. The store may format a document otherwise than the commit from
-// which it was inherited.
+// sameJSON reports whether a and b are equal as JSON, with numbers compared exactly. The store may
+// format a document otherwise than the commit from which it was cached.
 func sameJSON(a, b []byte) bool {
 	whole := fingerprint.Parameters{
 		Version:   fingerprint.Version1,
@@ -194,16 +192,28 @@ func sameJSON(a, b []byte) bool {
 
 // refresh reads documents again, concurrently, because any of them may be written meanwhile. It
 // returns them with their current ETags, or a [StateMovedError] if one differs in more than that.
+//
+// A run depends on the content that it read, and an ETag only stands for that content. Cosmos DB
+// validates a read by writing the document, so every reader changes the ETag:
+//
+//  1. Message report loads the document settings, and works for ten seconds.
+//  2. Message order loads settings and commits. The content stays the same, but the ETag is new.
+//  3. The commit of report fails on the old ETag.
+//  4. refresh finds the content equal, so only the commit is repeated, with the new ETag.
+//
+// The same happens if report changes the document. The commit validates all ETags together, so the
+// run remains one that could have happened at that moment. [sameState] and [run.needsSameETag] name
+// the cases in which a new ETag counts as a change although the content is equal.
 func (u *run) refresh(ctx context.Context, reads []Read, spent *cost) (current []Read, newETags bool, err error) {
 	p, partition := u.pipeline, u.partition
 	states, errs := make([]State, len(reads)), make([]error, len(reads))
 
 	var reading sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentReads)
+	inFlight := make(chan struct{}, maxConcurrentReads)
 	for i, read := range reads {
-		slots <- struct{}{}
+		inFlight <- struct{}{}
 		reading.Go(func() {
-			defer func() { <-slots }()
+			defer func() { <-inFlight }()
 			states[i], errs[i] = callStore(ctx, p.calls, func(ctx context.Context) (State, error) {
 				return p.store.Read(ctx, partition, read.ID)
 			})
@@ -231,9 +241,12 @@ func (u *run) refresh(ctx context.Context, reads []Read, spent *cost) (current [
 	return current, newETags, nil
 }
 
-// needsSameETag reports whether the run's write of a document has to conflict with any other, even
-// if the content stays the same: the handler passed an ETag, or may be protecting the results of a
-// query.
+// needsSameETag reports whether the run's write of a document has to conflict with any other write,
+// even if the content stays the same. There are two cases:
+//
+//   - The handler has passed an ETag itself, as to [Replace].
+//   - The run has used [Query]. Handlers can protect a query by all saving one common document, so
+//     that only one of two overlapping runs commits.
 func (u *run) needsSameETag(id string) bool {
 	c := u.change(id)
 	return c.ETag != "" || c.ID != "" && u.observed().usedQuery
@@ -258,8 +271,8 @@ func (u *run) reread(ctx context.Context, res *result, spent *cost) error {
 		return nil // one read from the primary is a consistent snapshot
 	}
 
-	// Equal content is not enough: two documents could take turns to differ while the other is
-	// read.
+	// Equal content is not enough. Another writer could change document A and restore it while B is
+	// read, and do the same to B while A is read. So the reads are repeated until no ETag changes.
 	reads := seen.reads
 	for range maxETagRefreshes {
 		current, newETags, err := u.refresh(ctx, reads, spent)

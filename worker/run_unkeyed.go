@@ -9,26 +9,30 @@ import (
 )
 
 // An exemption lets a message run without its key or partition, because it will store nothing: a
-// router ignores it, or it is a read. If the run needs them after all, the message is refused.
+// router ignores its type, or it is a [Committer.Read]. If the run needs the key or the partition
+// after all, admission's refusal stands.
 //
 // An ignored message still runs, because middleware may give it a type that has a handler.
 type exemption struct {
 	refusal *reason.Refusal
 	// read is true for [Committer.Read], and false for a message that a router ignores.
-	read    bool
+	read bool
+	// revoked is true once the run has needed the key or the partition.
 	revoked atomic.Bool
 }
 
-// newUnkeyedRun returns the exemption of a readable message that admission has refused, or nil.
+// newUnkeyedRun returns nil unless a readable message that admission has refused may run even so.
 func newUnkeyedRun(h Handler, m Message, refusal *reason.Refusal) *exemption {
 	_, read := h.(*readOnly)
-	if read && refusal.Reason == reason.MissingPartition || inspect(h, m).ignored {
+	readWithoutPartition := read && refusal.Reason == reason.MissingPartition
+	if readWithoutPartition || inspect(h, m).ignored {
 		return &exemption{refusal: refusal, read: read}
 	}
 	return nil
 }
 
-// revoke returns the error for a run that needs its partition. It returns nil if e is nil.
+// revoke notes that the run needs its key or partition after all, and returns admission's refusal.
+// It returns nil if e is nil.
 func (e *exemption) revoke() error {
 	if e == nil {
 		return nil
@@ -52,7 +56,7 @@ func (e *exemption) guard(h Handler) Handler {
 	})
 }
 
-// conclude returns the result of the message for that of its run.
+// conclude returns the message's result, given the result of its run.
 func (e *exemption) conclude(ctx context.Context, res *result) *result {
 	final := res.cause == CauseIgnored || res.cause == CauseRejected
 	interrupted := ctx.Err() != nil || errors.Is(res.err, ErrStopping)

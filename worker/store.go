@@ -15,10 +15,11 @@ import (
 // A Store commits effects together with their inbox records. Package storetest has the contract
 // tests that an implementation must pass.
 type Store interface {
-	// Commit applies c atomically. If the inbox record exists, it returns the record and no error:
-	// the caller decides whether the messages are equal. It retries ambiguous writes with the same
-	// attempt ID while ctx allows. Errors other than this package's count as an [UnavailableError].
-	// It is safe for concurrent use, also for one key across processes.
+	// Commit applies c atomically. If the inbox record exists, it stores nothing, and returns the
+	// record as Outcome.Existing and no error: the caller decides whether the messages are equal.
+	// It retries ambiguous writes with the same attempt ID while ctx allows. Errors other than this
+	// package's count as an [UnavailableError]. It is safe for concurrent use, also for one key
+	// across processes.
 	Commit(ctx context.Context, c Commit) (Outcome, error)
 
 	// Claim stores the record as in progress and returns Outcome.Claim. With c.Claim.ETag it
@@ -43,7 +44,7 @@ type Store interface {
 	Ready(ctx context.Context) error
 }
 
-// A Commit is the transaction of one handler run.
+// A Commit is the atomic write of one handler run: the message's inbox record and its effects.
 type Commit struct {
 	Key        identity.Key
 	DocumentID string
@@ -273,7 +274,8 @@ func (e *UnstorableError) Unwrap() error { return e.Cause }
 // StateMovedError means that a document changed after the handler read it. Nothing was committed,
 // and the handler runs again, unless Cause is [ErrConditionFailed].
 type StateMovedError struct {
-	// Document is the ID of the changed document. It is empty if a [Tx] has conflicted with another.
+	// Document is the ID of the changed document. It is empty if a [Tx] has conflicted with
+	// another.
 	Document string
 	Cause    error
 }
@@ -294,9 +296,9 @@ type UncertainError struct {
 	// Reason and Detail are as in [UnstorableError].
 	Reason string
 	Detail string
-	// Refused is true if the store rejected this write but passes probes, so either may be at
-	// fault. The error counts as an [UnavailableError] until another message has been written or,
-	// if only a few messages fail, for a day.
+	// Refused is true if the store failed this write but passes probes, so either the store or the
+	// message may be at fault. The error counts as an [UnavailableError] until another message has
+	// been written or, if only a few messages fail, for a day.
 	Refused bool
 	// Conflicting is the ID of a document that is known to violate a unique key, or empty.
 	Conflicting string
@@ -314,13 +316,13 @@ var ErrLocked = errors.New("worker: another transaction holds a lock")
 // A TxStore is for store implementations. It is a [Store] whose handlers work on their own data
 // inside the transaction that commits the message, as those of package pgstore do.
 //
-// Its inbox records are found by document ID alone: see [Record.Partition]. It treats a partition as
-// a lock, and needs no documents. Once [Store.Claim] has stored a released claim, no write that was
-// sent before may succeed.
+// Its inbox records are found by document ID alone: see [Record.Partition]. It treats a partition
+// as a lock, and needs no documents. Once [Store.Claim] has stored a released claim, no write that
+// was sent before may succeed.
 type TxStore interface {
-	// Begin returns the transaction for one run, without I/O. ctx is the run's, and c has no effects
-	// yet. If c.Claim is not nil, a claim holds the key, and the transaction must leave the inbox
-	// record alone until it commits.
+	// Begin returns the transaction for one run, without I/O. ctx is the run's, and c has no
+	// effects yet. If c.Claim is not nil, a claim holds the key, and the transaction must leave the
+	// inbox record alone until it commits.
 	Begin(ctx context.Context, c Commit) Tx
 	// Validate reports the settings of c that the store cannot work with.
 	Validate(c Config) error
@@ -343,16 +345,17 @@ type Tx interface {
 // A TxState is for store implementations. It says what a run has done with its [Tx].
 type TxState struct {
 	// Used is true if there is work to commit, so that empty [Effects] are valid. Otherwise the
-	// effects go to [Store.Commit]. After a rejection under a claim, it should be false if the run has
-	// only read, or the request is listed as unfinished although it has acknowledged its steps.
+	// effects go to [Store.Commit]. After a rejection under a claim, it should be false if the run
+	// has only read, or the request is listed as unfinished although it has acknowledged its steps.
 	Used bool
 	// Open is true if that work has begun in the store and holds locks.
 	Open bool
 	// Existing is the inbox record that kept the transaction from opening. The message is judged by
 	// it, whatever the handler has returned.
 	Existing *Record
-	// Err is not nil if the transaction has failed. It replaces what the handler has returned, which
-	// may hide the failure, and is treated as the handler's unless it is one of the store errors.
+	// Err is not nil if the transaction has failed. It replaces what the handler has returned,
+	// which may hide the failure, and is treated as the handler's unless it is one of the store
+	// errors.
 	Err error
 }
 
@@ -369,7 +372,7 @@ func TxOf(ctx context.Context, m Message) Tx {
 type GroupStore interface {
 	// NewGroup returns an empty group, without I/O. It returns nil unless outer, the store that the
 	// worker was given, is the receiver. A group does not call [Store.Commit], so it would bypass a
-	// wrapper that inherits this method by embedding. A wrapper opts in with its own NewGroup.
+	// wrapper that gets this method by embedding. A wrapper opts in with its own NewGroup.
 	NewGroup(outer Store) Group
 }
 
@@ -410,7 +413,8 @@ const MaxRecordPage = 500
 type RecordLister interface {
 	// ListRecords returns one page of a partition's inbox records, with a bounded number of
 	// requests. It includes claims, even released ones. The records have a Partition, but neither
-	// Content nor MissingParts. Records that are written during a listing may be missed or repeated.
+	// Content nor MissingParts. Records that are written during a listing may be missed or
+	// repeated.
 	ListRecords(ctx context.Context, q RecordQuery) (RecordPage, error)
 }
 

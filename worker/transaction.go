@@ -31,8 +31,9 @@ import (
 // stores nothing. The same happens if A and B run at once.
 //
 // Everything else is a detour, and is marked as one. A detour does nothing unless the condition in
-// its comment holds, and none holds for a new order under the default settings. The other files
-// transaction_*.go implement the detours, and each opens with the race that it handles.
+// its comment holds, and none holds for a new order under the default settings while the store is
+// healthy. The other files transaction_*.go implement the detours, and each opens with the race
+// that it handles.
 
 // A transaction takes one message from admission to its commit, over one or more passes. It belongs
 // to one goroutine.
@@ -176,7 +177,8 @@ func (t *transaction) try(ctx context.Context, g consumer.Gate) *result {
 	// Detour, SQL transactions: if the run has left one open.
 	t.endOpenTx(res)
 
-	// Detour, validation of reads: if the run has read documents, but committed nothing.
+	// Detour, validation of reads: if the run has committed nothing, and either has read documents
+	// or ends a [Request] for good.
 	res = t.confirmReads(ctx, g, res)
 
 	// Detour, late writes: if res gives up on a message that an earlier write may still commit.

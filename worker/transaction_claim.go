@@ -16,9 +16,11 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// The race: two attempts may both make an external call, and one may stop between its call and its
-// commit. A claim, written before the run and completed by the commit, admits one attempt at a
-// time. An attempt that finds an expired claim must account for its calls before it takes over.
+// The race: two attempts may both make an external call. Suppose that replica A charges a card and
+// crashes before its commit. Replica B would find no inbox record, and charge the card again. So A
+// writes a claim before its run, which its commit completes. A claim allows one attempt at a time.
+// B waits while A's claim is live, and must account for A's calls before it takes over the expired
+// claim.
 
 // claim acquires the message's claim, if it needs one. Without a result, either the handler can
 // run or a [Reconciler] has prepared the commit.
@@ -197,7 +199,8 @@ func (t *transaction) reconciler() Reconciler {
 	return t.pipeline.config.Claim.Reconciler
 }
 
-// runClaimed runs the handler under the lease and records whether it may have had an effect.
+// runClaimed runs the handler under the lease, and records whether it may have had an external
+// effect. Without a result, a commit is prepared.
 func (t *transaction) runClaimed(ctx context.Context) *result {
 	p, l := t.pipeline, t.lease
 	if l.forHandler().Previous {
@@ -249,14 +252,19 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 		}
 		return nil
 	}
+
+	// A handler that ignores its timeout may still make calls, so its lease is renewed until it
+	// returns.
 	if returned := supervise.Stuck(t.run.err); returned != nil {
 		t.dropClaim()
 		l.outlive(ctx, returned)
 		return res
 	}
 
-	needsOperator := p.config.Claim.OnExpired == Intervene || res.cause == CauseHandlerError && t.run.calledWithoutOnce()
-	if res.handlerRetries() && l.ledger.State().InDoubt && needsOperator && t.reconciler() == nil {
+	retriesInDoubt := res.handlerRetries() && l.ledger.State().InDoubt
+	callIsCertain := res.cause == CauseHandlerError && t.run.calledWithoutOnce()
+	needsOperator := p.config.Claim.OnExpired == Intervene || callIsCertain
+	if retriesInDoubt && needsOperator && t.reconciler() == nil {
 		return res.inDoubt(res.detail)
 	}
 	return res
@@ -303,7 +311,7 @@ func mayHaveActed(res *result) bool {
 	case CauseHandlerPanic, CauseHandlerTimeout, CauseLockLost, CauseStopped, CauseInProgress, CauseInvalidEffects:
 		return true
 	case CauseRejected:
-		// Decoding a cut message fails with the same errors as reading a cut response.
+		// Decoding a truncated message fails with the same errors as reading a truncated response.
 		_, called := errors.AsType[*url.Error](res.err)
 		if !called && (errors.Is(res.err, io.EOF) || errors.Is(res.err, io.ErrUnexpectedEOF)) {
 			return false
@@ -327,10 +335,12 @@ func (t *transaction) releaseUnusedClaim(ctx context.Context, g consumer.Gate) *
 	return t.validateAndPrepare(ctx, t.run.effects)
 }
 
-// concludeClaim deals with the claim after a run. It returns res or what overrides it.
+// concludeClaim ends the claim after a run, or keeps it for the next pass or for
+// [transaction.finish]. It returns res or the result that overrides it.
 func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *result) *result {
 	l := t.lease
-	if l == nil && res.cause == CauseIgnored && t.stage.prepared() && t.commit.Claim != nil { // after [Done]
+	replacesExpiredClaim := l == nil && t.stage.prepared() && t.commit.Claim != nil // after [Done]
+	if replacesExpiredClaim && res.cause == CauseIgnored {
 		t.withdrawCommit()
 		return t.recordIgnored(ctx, g, res)
 	}
@@ -344,8 +354,11 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 		res = t.recordIgnored(ctx, g, res)
 	}
 
-	switch inDoubt := l.ledger.State().InDoubt; {
-	case t.lease == nil:
+	inDoubt := l.ledger.State().InDoubt
+	retried := res.handlerRetries() || res.cause == CauseUncertain || res.cause == CauseStateMoved
+
+	switch {
+	case t.lease == nil: // recordIgnored has found the claim taken over
 	case res.applied():
 		t.run.warnOfUnappliedSteps(ctx, &t.commit, res, calls.Steps)
 		t.claimCompleted()
@@ -363,8 +376,8 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 		if t.raced { // an earlier write of this commit may still land
 			return t.unlessOverridden(ctx, g, res, t.renewClaim)
 		}
-	case !t.stage.prepared() && (res.handlerRetries() || res.cause == CauseUncertain || res.cause == CauseStateMoved):
-		// A copy of the message may be faster than the retry.
+	case retried && !t.stage.prepared():
+		// The claim is ended now, so that a copy of the message need not wait for this one's retry.
 		release := func(ctx context.Context) *result { return t.release(ctx, res, t.ending(res)) }
 		return t.withStore(ctx, g, release).withDetailOf(res)
 	}

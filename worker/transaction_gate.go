@@ -15,20 +15,23 @@ import (
 // commit, and renew its lock before it writes. So a pass asks its [consumer.Gate] before each store
 // call, and tells it what the call has shown about the store.
 
-// withStore runs a step that calls the store, once g allows it.
-func (t *transaction) withStore(ctx context.Context, g consumer.Gate, step func(context.Context) *result) *result {
+// withStore runs call, which uses the store, once g allows it. It reports the result to the circuit
+// breaker and returns it, unless the breaker knows better who is at fault.
+func (t *transaction) withStore(ctx context.Context, g consumer.Gate, call func(context.Context) *result) *result {
 	var res *result
 	blame, err := g.Store(ctx, func() breaker.Report {
-		res = step(ctx)
+		res = call(ctx)
 		report := reportOf(res, t.stage)
+
+		// A 429 is no sign of an outage while the store accepts this replica's other writes.
 		if pace.From(ctx).CrowdedOut() && report.Response == breaker.Unavailable {
 			report.Response = breaker.NoEvidence
 		}
 		return report
 	})
 
-	// The circuit breaker sees the results of all messages, so its blame overrides the store's
-	// error.
+	// The circuit breaker sees the results of all messages. So it can tell that an error that seems
+	// specific to this message is an outage, or the other way round.
 	switch {
 	case err != nil:
 		return denied(err)
@@ -44,23 +47,24 @@ func (t *transaction) withStore(ctx context.Context, g consumer.Gate, step func(
 	return res
 }
 
-// unlessOverridden returns res, unless step returns another result than the one that it is given.
+// unlessOverridden runs check, which asks the store whether res still stands. check returns its
+// second argument if it does, and otherwise the result that overrides res.
 func (t *transaction) unlessOverridden(
 	ctx context.Context,
 	g consumer.Gate,
 	res *result,
-	step func(context.Context, *result) *result,
+	check func(ctx context.Context, unchanged *result) *result,
 ) *result {
-	none := &result{} // unlike res, it tells the circuit breaker nothing
-	found := t.withStore(ctx, g, func(ctx context.Context) *result { return step(ctx, none) })
-	if found == none {
+	unchanged := &result{} // unlike res, it tells the circuit breaker nothing
+	found := t.withStore(ctx, g, func(ctx context.Context) *result { return check(ctx, unchanged) })
+	if found == unchanged {
 		return res
 	}
 	return found.withDetailOf(res)
 }
 
-// awaitPace waits until a throttled store has room for the message. A client does not wait, and
-// neither does a claim that is held.
+// awaitPace waits for a token from the pacer, which slows the worker after a 429. A [Request] does
+// not wait here, and neither does a message that holds a claim.
 func (t *transaction) awaitPace(ctx context.Context, g consumer.Gate) *result {
 	if t.request || t.mustHold() {
 		return nil
@@ -71,7 +75,7 @@ func (t *transaction) awaitPace(ctx context.Context, g consumer.Gate) *result {
 // hung reports whether a call that ignored its context is still running.
 func (t *transaction) hung() bool { return t.stuck != nil && !supervise.Closed(t.stuck) }
 
-// recordCall adds the cost of a call, and notes if it is stuck.
+// recordCall adds the cost of a call that has returned err, and notes if the call is still running.
 func (t *transaction) recordCall(c cost, err error) {
 	t.cost.add(c.calls, c.charge)
 	if stuck := supervise.Stuck(err); stuck != nil {

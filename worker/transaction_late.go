@@ -11,12 +11,29 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// The race: a write without a response may land after a later one has failed, or after another run
-// has rejected the message. A result that gives up on the message therefore waits for such writes.
+// The race: a late write, which is one that got no response, can still reach the store.
 //
-// Occupying the inbox record would stop them sooner, but not every container has room for one, not
-// every role can replace it later, and it would stay behind for a message that stores nothing. Only
-// a TxStore does that: see [transaction.stopEarlierWrites].
+//  1. Message debit takes 70 if the balance covers it. The balance is 0, and the connection breaks
+//     while the write is on its way.
+//  2. The worker repeats the write. The condition is false, so debit is about to be rejected.
+//  3. Message deposit adds 100.
+//  4. The first write arrives, finds 100, and commits debit.
+//
+// So a result that gives up on the message, like the rejection in 2, is held back until
+// [lateWriteHorizon] has passed. Meanwhile the worker looks up the inbox record, and completes the
+// message if the write lands. The message holds no slot, but its session waits. A message that
+// commits never waits. The wait depends on who may have made the write:
+//
+//   - This process, in this delivery, an earlier one, a group, or an earlier request with the same
+//     key. Every result for which [transaction.givesUp] is true waits. If the context of a
+//     [Committer] ends first, it returns an error that is not a rejection.
+//   - Another process, because the message is a redelivery: see [transaction.earlierWriteDeadline].
+//     In a [TxStore] nothing waits, because [transaction.stopEarlierWrites] stops such writes.
+//   - An attempt under a claim. Nothing waits, because [transaction.renewClaim] stops its writes.
+//
+// Occupying the inbox record would stop late writes in every store. But not every container has
+// room for one, not every role can replace it later, and it would stay behind for a message that
+// stores nothing. docs/reference/edge-cases.md lists the writes that the wait does not cover.
 
 // firstLateLookup and maxLateLookup bound the pause between lookups for a late write.
 const (
@@ -27,27 +44,30 @@ const (
 // writeMayLand reports whether a write of this process may still commit the message.
 func (t *transaction) writeMayLand() bool { return t.pipeline.lateWrites.mayLand(t.recordKey()) }
 
-// noteLateWrites remembers a write that may land, because it may also have done so by the time the
-// result is known.
+// noteLateWrites remembers that a write may land. By the time the result is known, its horizon may
+// have passed, and it may have landed unnoticed.
 func (t *transaction) noteLateWrites() { t.raced = t.raced || t.writeMayLand() }
 
 // awaitLateWrites holds back a result that gives up on the message until no write can commit it
-// any more. It returns res or what overrides it.
+// any more. It returns res or the result that overrides it.
 func (t *transaction) awaitLateWrites(ctx context.Context, g consumer.Gate, res *result) *result {
 	if res.cause == CauseCommitted {
 		return res
 	}
 
 	t.noteLateWrites()
+
+	// A claim has stopped the writes of earlier deliveries.
+	earlierDeliveryMayWrite := t.lease == nil && !t.earlierWriteDeadline(res).IsZero()
 	switch {
-	case !t.givesUp(res), !t.raced && (t.lease != nil || t.earlierWriteDeadline(res).IsZero()):
+	case !t.givesUp(res), !t.raced && !earlierDeliveryMayWrite:
 		return res
 	case t.lease != nil:
 		return t.unlessOverridden(ctx, g, res, t.renewClaim)
 	}
 
-	if settled := t.stopEarlierWrites(ctx, g, res); settled != nil {
-		return settled
+	if final := t.stopEarlierWrites(ctx, g, res); final != nil {
+		return final
 	}
 
 	for pause := firstLateLookup; ; pause = min(2*pause, maxLateLookup) {
@@ -69,32 +89,39 @@ func (t *transaction) awaitLateWrites(ctx context.Context, g consumer.Gate, res 
 }
 
 // givesUp reports whether the message may be settled with res although nothing is stored for its
-// key.
+// key: it is rejected, ignored or unstorable, its effects are invalid, or it has failed on its last
+// delivery.
 func (t *transaction) givesUp(res *result) bool {
-	if res.declines() || t.request && finalFailure(res, t.pipeline.txs != nil) != nil {
+	failsRequest := t.request && finalFailure(res, t.pipeline.txs != nil) != nil
+	if res.declines() || failsRequest {
 		return true
 	}
 
 	retried := res.handlerRetries() || res.cause == CauseStateMoved || res.cause == CauseUncertain && res.judgement == 0
-	return retried && int64(t.message.DeliveryCount) >= int64(t.pipeline.config.MaxDeliveryCount)
+	lastDelivery := int64(t.message.DeliveryCount) >= int64(t.pipeline.config.MaxDeliveryCount)
+	return retried && lastDelivery
 }
 
-// earlierWriteDeadline returns when a write of an earlier delivery, of which nothing is known, can
-// no longer contradict res. It is zero if there can be none.
+// earlierWriteDeadline returns the time until which a previous delivery's write may still arrive,
+// or zero if there is no need to wait. Suppose that delivery 1 sends its create and crashes, and
+// the handler rejects delivery 2. Dead-lettering at once could reject an order that is then stored.
 func (t *transaction) earlierWriteDeadline(res *result) time.Time {
-	// A message that fails on its last delivery has had its retries for far longer than the
-	// horizon.
-	if t.lockedAt.IsZero() || t.message.DeliveryCount <= 1 || !res.declines() || res.reason == reason.UnknownType {
+	// A failure on the last delivery need not wait, because its retries have taken far longer than
+	// the horizon. Neither need a type that has no handler.
+	mayContradictWrite := res.declines() && res.reason != reason.UnknownType
+	redelivered := !t.lockedAt.IsZero() && t.message.DeliveryCount > 1
+	if !redelivered || !mayContradictWrite {
 		return time.Time{}
 	}
 	return t.lockedAt.Add(lateWriteHorizon)
 }
 
-// awaitMigrationWrites waits until no write under replaced settings can land any more. The commit
-// would not collide with it. Only a message that may have run before needs to wait, and claims have
-// a record in the way already.
+// awaitMigrationWrites waits until no write from before a manifest migration can land any more.
+// Such a write goes to the earlier location, so the create would not collide with it. Only a
+// message that may have run before needs to wait, and a claimed one does not, because its claim is
+// at that location already.
 func (t *transaction) awaitMigrationWrites(ctx context.Context, g consumer.Gate) *result {
-	// The end of a session counts no delivery.
+	// Closing a session returns its messages without counting a delivery.
 	redelivered := !t.lockedAt.IsZero() && (t.message.DeliveryCount > 1 || t.pipeline.config.Sessions)
 	wait := t.locator.earlierWritesLeft()
 	if !redelivered || t.need.needed() || wait <= 0 {
@@ -122,8 +149,8 @@ func (t *transaction) lookForLateWrite(ctx context.Context, res *result) *result
 	return t.lookUpAfterRun(ctx, res)
 }
 
-// renewClaim spares a claimed message the wait: every earlier write depends on the claim's ETag. It
-// returns res, or judges the record in the claim's place.
+// renewClaim rewrites the claim, so that its message need not wait: every earlier write depends on
+// the claim's old ETag, and now fails. It returns res, or judges the record in the claim's place.
 func (t *transaction) renewClaim(ctx context.Context, res *result) *result {
 	o, err := t.lease.save(ctx)
 	t.recordLeaseUsage()

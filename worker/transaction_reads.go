@@ -8,9 +8,22 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 )
 
-// The race: a document may change between the handler's read and the commit. The commit validates
-// the reads, and is repeated if only their ETags have changed. A result without a commit, such as a
-// rejection, has its reads confirmed separately.
+// The race: a document may change between the handler's read and the commit. Suppose that messages
+// A and B each read a balance of 10 and add 5. Unless one of them fails, the balance ends at 15.
+//
+// So the commit validates the reads. That makes the runs of one partition serializable: the
+// documents and settlements are those that some one-at-a-time order of the messages would produce.
+// In a session, it is the session's order. [Store.Read] never misses a completed commit, and every
+// result is checked in one of these ways:
+//
+//   - A commit carries the run's read set, [Commit.Reads]. The store fails it unless each of those
+//     documents is unchanged, or still absent, whether or not the run changes it. The handler then
+//     runs again.
+//   - If only ETags have changed, the write is repeated without a new run: see [run.refresh].
+//   - A rejection, an [Ignore] or a failure has no commit, so [transaction.confirmReads] reads the
+//     documents again. If the message has an inbox record by then, the record decides instead.
+//
+// [Query] and [ReadUnprotected] say how they are exceptions.
 
 // refreshBackoff separates readers that keep changing each other's ETags.
 var refreshBackoff = backoff.Policy{Base: 5 * time.Millisecond, Max: 200 * time.Millisecond}
@@ -61,8 +74,8 @@ func (t *transaction) mayHaveOldETags(res *result) bool {
 }
 
 // refreshETags checks the reads of a commit that the store has failed with res. It returns nil if
-// the commit has their current ETags and should be repeated, and otherwise res or what overrides
-// it.
+// the commit has their current ETags and should be repeated, and otherwise res or the result that
+// overrides it.
 func (t *transaction) refreshETags(ctx context.Context, g consumer.Gate, res *result) *result {
 	var current []Read
 	var newETags bool
@@ -78,7 +91,7 @@ func (t *transaction) refreshETags(ctx context.Context, g consumer.Gate, res *re
 	switch {
 	case checked != res:
 		return checked
-	case !newETags && !t.run.failedOnStoreDocument(res, t.commit.Reads):
+	case !newETags && !t.run.failedOnStoreDocument(res, t.commit.Reads): // the same write would fail again
 		t.run.validated = true
 		return res
 	}
@@ -87,14 +100,15 @@ func (t *transaction) refreshETags(ctx context.Context, g consumer.Gate, res *re
 	return nil
 }
 
-// confirmReads checks a result that depends on reads but that no commit has validated. It returns
-// res or what overrides it.
+// confirmReads checks a result that depends on reads but that no commit has validated, such as a
+// rejection. It returns res or the result that overrides it.
 func (t *transaction) confirmReads(ctx context.Context, g consumer.Gate, res *result) *result {
 	if t.run == nil || t.hung() || !res.dependsOnReads() {
 		return res
 	}
 
-	// A handler may also decide by the clock or another system, and a client acts on a refusal.
+	// A handler may also decide by the clock or by another system. That matters for a request,
+	// because its client acts on a final failure although a copy of the request may have committed.
 	failsRequest := t.request && t.lease == nil && t.givesUp(res)
 	if !t.run.observed().stateful && !failsRequest {
 		return res

@@ -8,9 +8,10 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
-// The race: a handler runs against its timeout, the loss of its lock or claim, and a store outage,
-// and may hide any of them in what it returns. Its effects are prepared only if no failed store
-// call could explain them.
+// The race: a handler may be interrupted, or fail to reach the store, and hide that in its return
+// values. Suppose that the store times out on a read, and the handler takes the error for "not
+// found" and opens a second account. So effects are prepared only if no failed store call could
+// explain them.
 
 // callHandler calls h in a new run. Without a result, a commit is prepared.
 func (t *transaction) callHandler(ctx context.Context, h Handler, pending []Read) (res *result) {
@@ -30,6 +31,7 @@ func (t *transaction) callHandler(ctx context.Context, h Handler, pending []Read
 	ctx, cancel := context.WithTimeoutCause(ctx, p.config.HandlerTimeout, ErrHandlerTimeout)
 	defer cancel()
 
+	// Detour, SQL transactions: if the store is a [TxStore]. finishTx below belongs to it.
 	t.beginTx(ctx, u)
 	defer func() {
 		if res != nil {
@@ -44,7 +46,7 @@ func (t *transaction) callHandler(ctx context.Context, h Handler, pending []Read
 	u.running = time.Since(began)
 
 	u.protectQueried()
-	p.escapes.check(ctx, t.message, u)
+	p.escapes.check(ctx, t.message, u) // only warns
 
 	seen := u.observed()
 	t.recordCall(seen.cost, u.err)
@@ -55,10 +57,11 @@ func (t *transaction) callHandler(ctx context.Context, h Handler, pending []Read
 		return res
 	}
 
+	// A failure that the run has recorded takes precedence over the return values that may hide it.
 	storeErr, queryErr, unreadErr := u.storeError(), u.queryError(), u.checkUnread()
 	_, rejected := errors.AsType[*RejectError](u.err)
 	switch {
-	case u.stopped.Load(): // whatever the handler made of the missing step
+	case u.stopped.Load(): // shutdown has kept a Once step from beginning, whatever the handler returned
 		return interrupted(ErrStopping)
 	case storeErr != nil && !t.hung():
 		return storeFailed(ctx, storeErr, t.runs)

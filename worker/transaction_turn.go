@@ -10,12 +10,21 @@ import (
 )
 
 // The race: this process's messages in one partition would keep invalidating each other's reads.
-// They take turns instead, and those that wait may be committed in the group of the one that has
-// the turn: see group.go. A follower runs on writes that are not committed yet, so its result
-// stands only if the group commits.
+// Suppose that messages A and B load one counter at the same time. A commits, so B's commit fails
+// and B runs again. They take turns instead, and hold no slot while they wait. B then gets the
+// counter as A has committed it, without a read. Between replicas there are no turns: both run, and
+// the loser runs again.
+//
+// With group commit, messages that wait may be committed in the group of the one that has the turn:
+// see group.go. A follower runs on writes that are not committed yet, so its result stands only if
+// the group commits.
 
-// turnPatience is how long a run may keep others waiting, as long as running beside it risks only
-// a rerun.
+// turnPatience is how long a run may keep the others of its partition waiting. After that the next
+// message runs beside it, which risks only a rerun.
+//
+// For a claimed run that reads without [Once] it would risk a call in doubt, so the limit does not
+// apply: see [run.keepTurn] and [run.serializeTurns]. Under [ClaimConfig.OnceOnly] every call is a
+// step, so it always applies.
 const turnPatience = 5 * time.Second
 
 type (
@@ -27,7 +36,9 @@ type (
 // With claims, an [Unclaimed] message waits too, or its commit could leave a claimed run in doubt.
 func (t *transaction) joinQueue() *turn {
 	p, partition := t.pipeline, t.commit.PartitionKey()
-	if t.turn != nil || partition == t.commit.DocumentID || !p.claimsOn() && !p.turns.HasReaders() {
+	ownPartition := partition == t.commit.DocumentID
+	mayContend := p.claimsOn() || p.turns.HasReaders()
+	if t.turn != nil || ownPartition || !mayContend {
 		return nil
 	}
 	return p.turns.Join(partition, t.commit.DocumentID)
@@ -140,15 +151,16 @@ func (t *transaction) leadGroup(ctx context.Context, g consumer.Gate) *result {
 	return res
 }
 
-// canJoin reports whether the prepared commit may be part of a group. A query would have missed the
-// pending writes.
+// canJoin reports whether the prepared commit may be part of a group. It may not if the run has
+// used a query, which would have missed the pending writes.
 func (t *transaction) canJoin() bool {
 	seen := t.run.observed()
 	return !t.hung() && seen.changed == "" && !seen.usedQuery
 }
 
 // follow runs the handler on a group's pending state and offers the commit to the leader. Without a
-// result the message goes on waiting for its turn, and solo says that it needs no more invitations.
+// result the message goes on waiting for its turn. solo is true if it must then commit alone, and
+// is not invited again.
 func (t *transaction) follow(
 	ctx context.Context,
 	g consumer.Gate,

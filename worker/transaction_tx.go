@@ -13,9 +13,11 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/supervise"
 )
 
-// The race: in a [TxStore], a run's work is not in its effects but in a transaction of the store,
-// whose locks other runs may be waiting for. An open one therefore never outlives a try, and its
-// commit is never repeated: the handler runs again instead.
+// The race: in a [TxStore], a run's work is not in its effects but in an SQL transaction, which
+// holds locks. Suppose that message A kept its transaction open while it waited for a retry.
+// Message B, which needs the same row, would wait as long. So an open transaction is closed before
+// the pass goes on to anything but its commit, and a failed commit is never repeated: the handler
+// runs again instead.
 
 // maxTxWait is how long an open transaction waits for permission to commit. The message that has
 // the permission may be waiting for its locks.
@@ -63,8 +65,8 @@ func (t *transaction) beginTx(ctx context.Context, u *run) {
 	u.tx = p.txs.Begin(ctx, c)
 }
 
-// finishTx takes the transaction back from a run. It returns a result if the transaction overrides
-// what the handler has returned.
+// finishTx takes the transaction back from a run. It returns a result if the state of the
+// transaction overrides the handler's return values.
 func (t *transaction) finishTx(ctx context.Context, u *run) *result {
 	if u.tx == nil || supervise.Stuck(u.err) != nil {
 		return nil
@@ -117,12 +119,14 @@ func (t *transaction) endOpenTx(res *result) {
 	}
 }
 
-// stopEarlierWrites spares a redelivery in a [TxStore] the wait for an earlier delivery's write.
-// It returns res or what overrides it, or nil if the message has to wait.
+// stopEarlierWrites stores a released claim in a [TxStore], so that a redelivery need not wait for
+// an earlier delivery's write. It returns res or the result that overrides it, or nil if the
+// message has to wait after all.
 //
-// That the run has held the key is not enough: a commit of queued statements holds nothing until it
-// arrives. A released claim counts as no record, but any write that was sent before collides with
-// it. It does not stop a call that is still going on, so this process's writes are waited for.
+// A released claim counts as no record, but any write that was sent before collides with it. The
+// lock that this run has held on the key is not enough: an earlier delivery may have sent all its
+// statements together with its commit, and those lock nothing until they arrive. The claim does not
+// stop a call that is still going on, so this process's writes are waited for.
 func (t *transaction) stopEarlierWrites(ctx context.Context, g consumer.Gate, res *result) *result {
 	p := t.pipeline
 	if p.txs == nil || t.writeMayLand() || !time.Now().Before(t.earlierWriteDeadline(res)) {
@@ -135,7 +139,7 @@ func (t *transaction) stopEarlierWrites(ctx context.Context, g consumer.Gate, re
 	c.Claim = &ClaimRecord{Released: true, Final: true}
 
 	stopped := false
-	found := t.unlessOverridden(ctx, g, res, func(ctx context.Context, none *result) *result {
+	found := t.unlessOverridden(ctx, g, res, func(ctx context.Context, unchanged *result) *result {
 		o, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) { return p.store.Claim(ctx, c) })
 		t.recordCall(cost{o.Calls, o.Charge}, err)
 		if err != nil {
@@ -143,10 +147,13 @@ func (t *transaction) stopEarlierWrites(ctx context.Context, g consumer.Gate, re
 		}
 
 		stopped = o.Claim != nil
-		return none
+		return unchanged
 	})
 
-	if found == res && !stopped || found != res && found.failedInStore() { // the lookup decides
+	// In either case, the caller's lookup decides.
+	recordInTheWay := found == res && !stopped
+	claimFailed := found != res && found.failedInStore()
+	if recordInTheWay || claimFailed {
 		return nil
 	}
 	return found

@@ -22,8 +22,8 @@ import (
 // before it let a passing failure end.
 const lastWithheldAttempt = 5
 
-// judgeWithheld deals with the steps of a run whose handler has returned an error and would be
-// retried. It returns res, or the final result that replaces it.
+// judgeWithheld decides which steps the next run may call, after a handler has returned an error
+// and would be retried. It returns res, or the final result that replaces it.
 func (t *transaction) judgeWithheld(ctx context.Context, res *result) *result {
 	u, ledger := t.run, t.lease.ledger
 	freed := ledger.Retry(u.err)

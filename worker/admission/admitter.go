@@ -1,7 +1,7 @@
 // Package admission derives the key, content and fingerprint of a received message, and so defines
 // which messages are duplicates.
 //
-// A message that cannot be admitted is rejected on its first delivery with a code from package
+// A message that cannot be admitted is refused on its first delivery with a code from package
 // reason. There are no fallbacks: the key must be where it is configured, and an unreadable body is
 // not treated as empty. [Admitter.Admit] is a pure function of the message and the configuration,
 // is safe for concurrent use, and never panics. It allocates a small multiple of the message size,
@@ -176,7 +176,7 @@ func emptyFingerprint() fingerprint.Fingerprint {
 	return f
 }
 
-// notObject rejects a JSON value that is not an object, and names the setting that would accept it.
+// notObject refuses a JSON value that is not an object, and names the setting that would accept it.
 func (a *Admitter) notObject(content []byte) *reason.Refusal {
 	inner, quoted := fingerprint.Unquote(content)
 	switch twice := quoted && bytes.HasPrefix(bytes.TrimLeft(inner, jsonSpace), []byte("{")); {

@@ -39,7 +39,7 @@ const (
 // BodyOptions configures how a body is decoded. Its fields are:
 //
 //   - MaxBytes limits the body after decompression. Defaults to 1,900,000.
-//   - RefuseDataContract rejects legacy .NET envelopes instead of unwrapping them.
+//   - RefuseDataContract refuses legacy .NET envelopes instead of unwrapping them.
 //   - AllowEmpty accepts messages without a body.
 //   - Binary is derived from [Config.Content]; leave it unset.
 type BodyOptions = body.Options

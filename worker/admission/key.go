@@ -113,7 +113,7 @@ func noProperty(props map[string]any, name string) string {
 	return "the request has no wildcard or header of this name" + caseHint(props, name)
 }
 
-// noKey rejects a message that has no usable key at place.
+// noKey refuses a message that has no usable key at place.
 func noKey(code, place, problem string) *reason.Refusal {
 	return reason.Refuse(
 		code,
@@ -139,7 +139,7 @@ func unusable(text string) (code, problem string) {
 	return "", ""
 }
 
-// noMessageID rejects a message without a usable MessageId.
+// noMessageID refuses a message without a usable MessageId.
 func noMessageID(msg *Message) *reason.Refusal {
 	if msg.id.Kind == "" {
 		return reason.Refuse(

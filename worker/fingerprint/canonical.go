@@ -246,7 +246,7 @@ func (c *canonicaliser) object(at *selection, depth int) {
 
 func (c *canonicaliser) compareNames(a, b member) int {
 	x, y := c.names[a.name:a.nameEnd], c.names[b.name:b.nameEnd]
-	if len(x) > 0 && len(y) > 0 && x[0] != y[0] { // spares most names a call
+	if len(x) > 0 && len(y) > 0 && x[0] != y[0] { // saves a call for most names
 		return int(x[0]) - int(y[0])
 	}
 	return bytes.Compare(x, y)

@@ -49,7 +49,8 @@ func (t *Turn[D, I]) Invitation() I { return t.invitation }
 func (t *Turn[D, I]) nextFollower(members []string) *Turn[D, I] {
 	q := t.queue
 	serial := q.running == 1 && t.table.limit(q) == 1
-	if !serial || len(members) >= maxGroupSize>>q.groupHalvings || time.Since(t.began) >= GroupWindow {
+	full := len(members) >= maxGroupSize>>q.groupHalvings
+	if !serial || full || time.Since(t.began) >= GroupWindow {
 		return nil
 	}
 
@@ -73,7 +74,7 @@ func (t *Turn[D, I]) RecordGroup(members []string, write GroupWrite) {
 	t.table.mu.Lock()
 	defer t.table.mu.Unlock()
 
-	// Smaller groups waste fewer runs, isolate a member that the store rejects, and are quicker in
+	// Smaller groups waste fewer runs, isolate a member that the store fails on, and are quicker in
 	// a race with another replica. The leader's own commit takes one of these halvings back.
 	q := t.queue
 	if !write.Committed {

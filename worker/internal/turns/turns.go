@@ -1,8 +1,14 @@
 // Package turns orders the messages of one process that share a partition, so that they do not
 // invalidate each other's reads. Isolation does not depend on it, and it does no I/O.
 //
-// A partition's limit on concurrent runs starts at one, grows while runs touch different documents,
-// and is halved when they overlap.
+// A turn is a message's permission to run and commit in its partition. A message joins the
+// partition's queue, waits until it is called, and leaves with a [Footprint] of the documents that
+// it used. A partition's limit on concurrent turns starts at one, grows while runs touch different
+// documents, and is halved when they overlap.
+//
+// A turn that directly follows a commit gets the documents that the commit wrote, as a cache that
+// saves its run a read. With group commit, the message that has the turn is the leader, and may
+// invite waiting messages to run as its followers and share its write.
 package turns
 
 import (
@@ -38,14 +44,14 @@ type queue[D, I any] struct {
 	independentRuns int        // runs without overlap, halved by each overlap
 	recent          [][]string // the last read sets
 	written         []D        // by the last commit
-	cachedRuns      int        // consecutive runs that cached it
+	cachedRuns      int        // consecutive runs that got written as their cache
 
 	groupHalvings int // how often the maximum group size is halved
 	lookUpUntil   time.Time
 }
 
-// A Call is what a waiting message is woken to do. After Follow and LookUp, which only group commit
-// uses, it still has its place in the queue and must [Turn.Resume] or [Turn.Leave].
+// A Call is the reason why a waiting message is woken. After Follow and LookUp, which only group
+// commit uses, it still has its place in the queue and must [Turn.Resume] or [Turn.Leave].
 type Call int
 
 const (
@@ -220,8 +226,8 @@ func (t *Turn[D, I]) wakeFor(c Call) {
 	t.wake <- struct{}{}
 }
 
-// startTurns begins turns in order of arrival, those that have yielded last. Only a run that
-// directly follows a commit inherits it.
+// startTurns begins turns in the order of joining, those that have yielded last. Only a run that
+// directly follows a commit gets its documents as a cache.
 func (q *queue[D, I]) startTurns(limit int) {
 	for q.running < limit {
 		i := slices.IndexFunc(q.waiting, func(t *Turn[D, I]) bool { return t.call == wait && !t.yielded })

@@ -72,11 +72,24 @@ type Config struct {
 	// redeliveries. It costs one read per message, and keeps duplicates of committed messages from
 	// reaching the handler's dependencies. Defaults to false.
 	LookFirst bool
-	// GroupCommit commits messages that contend for a document in one transaction. A handler may
-	// then read writes that are never committed, in which case its result is discarded and it runs
-	// again. Enable it only if handlers make no external calls based on their reads, and use an
-	// ETag only as a change's precondition. It requires a [GroupStore], and has no effect with
-	// sessions or claims. Defaults to false.
+	// GroupCommit commits messages that contend for a document in one transaction. Without it,
+	// messages that read and replace one document commit one per store round trip. With it, up to
+	// 32 that are already waiting share a round trip, and each handler reads the previous one's
+	// pending write. Runs stay serializable, and nothing is settled or sent before the commit.
+	// Defaults to false.
+	//
+	// A handler may then read writes that are never committed, in which case its result is
+	// discarded and it runs again. Enable it only if handlers make no external calls based on their
+	// reads, and use an ETag only as a change's precondition: that of a pending document is a
+	// placeholder. Intermediate versions never appear in the change feed.
+	//
+	// It gains little if handlers are slow or each reads another document, because the runs of a
+	// group do not overlap and must begin within 50ms. A message commits alone if it uses [Patch],
+	// [Delete], [Effects.SetVersion] or [Query], reads an expiring document without changing it, or
+	// does not fit the batch. No groups form with sessions, claims or a container with unique keys.
+	//
+	// [New] fails unless the store is a [GroupStore]. A wrapper around one must implement that
+	// interface itself, because groups bypass its Commit method.
 	GroupCommit bool
 
 	// DrainTimeout limits how long [Worker.Run] waits for in-flight messages during shutdown.

@@ -16,7 +16,7 @@ import (
 // A claimEditor rewrites an expired claim at one location, for an operator or a migration. Its
 // claims have no lease, because no run will hold them, so it needs no transaction.
 type claimEditor struct {
-	arrival // with the attempt of the latest write
+	incomingMessage // with the attempt of the latest write
 
 	leases leaseConfig
 	spent  *cost
@@ -24,7 +24,7 @@ type claimEditor struct {
 
 // store writes a claim as a new attempt. It returns nil, or why the claim was not stored.
 func (e *claimEditor) store(ctx context.Context, claim ClaimRecord, history steps.History) *result {
-	e.arrival = e.withNewAttempt()
+	e.incomingMessage = e.withNewAttempt()
 	o, err := newLease(e.leases, e.commit, claim, history).save(ctx)
 	e.spent.add(o.Calls, o.Charge)
 
@@ -62,8 +62,8 @@ type claimMove struct {
 }
 
 // newClaimMove returns the move of a record's claim to the location of home.
-func newClaimMove(home *arrival, from location, record Record, spent *cost) *claimMove {
-	editor := claimEditor{arrival: *home, leases: home.pipeline.leases, spent: spent}
+func newClaimMove(home *incomingMessage, from location, record Record, spent *cost) *claimMove {
+	editor := claimEditor{incomingMessage: *home, leases: home.pipeline.leases, spent: spent}
 	m := &claimMove{from: editor, to: editor, record: record}
 	m.from.relocate(from)
 	return m

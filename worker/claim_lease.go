@@ -236,7 +236,7 @@ func (l *lease) takeUsage() (spent cost, stuck <-chan struct{}) {
 	return spent, l.stuck
 }
 
-const lapsedInOutage = "The claim may have expired during a store outage, and its holder may still renew it."
+const expiredInOutage = "The claim may have expired during a store outage, and its holder may still renew it."
 
 // A leaseGrace applies the grace period after a store outage to store calls and claims.
 type leaseGrace struct{ *grace.Period }

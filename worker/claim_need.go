@@ -35,13 +35,13 @@ func (n *claimNeed) needed() bool {
 	return n.claimsOn && (!n.callsNothing || n.keyClaimed)
 }
 
-// inherit makes an [Unclaimed] message continue the claim that its key has. Only a claimed run
+// continueClaim makes an [Unclaimed] message continue the claim that its key has. Only a claimed run
 // applies the policy, asks the reconciler and accounts for the recorded steps.
-func (n *claimNeed) inherit() { n.keyClaimed = true }
+func (n *claimNeed) continueClaim() { n.keyClaimed = true }
 
-// missed reports whether an [Unclaimed] message has found an expired claim on its key, and so has
+// foundExpiredClaim reports whether an [Unclaimed] message has found an expired claim on its key, and so has
 // to be tried again with a claim.
-func (n *claimNeed) missed(res *result) bool {
+func (n *claimNeed) foundExpiredClaim(res *result) bool {
 	return res.judgement == ClaimExpired && n.claimsOn && !n.needed()
 }
 
@@ -51,8 +51,10 @@ func (n *claimNeed) leaseConfig(c leaseConfig) leaseConfig {
 	return c
 }
 
-// inheritCalls notes the calls of an expired claim.
-func (n *claimNeed) inheritCalls(expired *Record) { n.calls = knownCalls{History: expired.history()} }
+// noteEarlierCalls notes the calls of an expired claim.
+func (n *claimNeed) noteEarlierCalls(expired *Record) {
+	n.calls = knownCalls{History: expired.history()}
+}
 
 // waitingSince returns [ClaimRecord.WaitingSince] for the claim that takes over an expired one.
 func (n *claimNeed) waitingSince(expired *Record) time.Time {

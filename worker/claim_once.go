@@ -27,13 +27,13 @@ type Step struct {
 	Result []byte
 	// Within names the step whose function called Once for this one, if any.
 	Within string
-	// Supplied is true if an operator or a [Reconciler] provided Result. If the handler cannot decode
-	// it, the step is in doubt again. In a store that does not keep this field, a mistyped result
-	// from [Pipeline.ResolveClaim] cannot be corrected.
+	// Supplied is true if an operator or a [Reconciler] provided Result. If the handler cannot
+	// decode it, the step is in doubt again. In a store that does not keep this field, a mistyped
+	// result from [Pipeline.ResolveClaim] cannot be corrected.
 	Supplied bool
 	// Fallback is true if the step began after another had failed. A later run begins no new step
-	// before it has reached this one. In a store that does not keep this field, it repeats the failed
-	// call.
+	// before it has reached this one. In a store that does not keep this field, it repeats the
+	// failed call.
 	Fallback bool
 }
 
@@ -82,8 +82,8 @@ func (r Record) PendingStep() string {
 // doubt, and goes to the [Reconciler] or the [ClaimPolicy].
 //
 // Once returns fn's error unchanged. Return it, wrapped or joined with others, and the retry makes
-// the call again. If the handler goes on and commits, a step in doubt is listed for an operator, and
-// the worker logs the event call_in_doubt.
+// the call again. If the handler goes on and commits, a step in doubt is listed for an operator,
+// and the worker logs the event call_in_doubt.
 //
 // To fall back to a second provider, try both in one fn. A separate step that begins after a failed
 // one also counts as its fallback, unless the handler returns the failed step's error: later runs
@@ -97,8 +97,8 @@ func (r Record) PendingStep() string {
 // [OnceResult] and deal with the call that was made, or the message is dead-lettered as
 // StepSkipped.
 //
-// In the second half of [Config.DrainTimeout], Once returns [ErrStopping] instead of calling fn. The
-// run is then discarded, and the next one continues after the completed steps.
+// In the second half of [Config.DrainTimeout], Once returns [ErrStopping] instead of calling fn.
+// The run is then discarded, and the next one continues after the completed steps.
 //
 // The result is stored as JSON of at most [MaxOutcome] bytes, and every run gets the decoded value.
 // A message can have 16 steps. Outside a worker or pipeline, as in a unit test, Once just calls fn.
@@ -185,7 +185,8 @@ func stepInDoubt(name string) *unresolvedError {
 func decodeResult[T any](ledger *steps.Ledger, name string, result []byte) (value T, err error) {
 	err = jsonmerge.Unmarshal(result, &value)
 	if err != nil && ledger.Supplied(name) {
-		// An operator types a job number such as 4711 without knowing that the step returns a string.
+		// An operator types a job number such as 4711 without knowing that the step returns a
+		// string.
 		var text T
 		if quoted, ok := quoteScalar(result); ok && jsonmerge.Unmarshal(quoted, &text) == nil {
 			return text, nil
@@ -230,7 +231,7 @@ func (u *run) step(ctx context.Context, name string, fn func(context.Context) (a
 	}
 
 	if u.turn != nil {
-		u.turn.Limit(turnPatience)
+		u.turn.Limit(turnLimit)
 	}
 
 	err = u.saveIntent(ctx, name)

@@ -40,8 +40,8 @@ func (r *request) commit(ctx context.Context, m *azservicebus.ReceivedMessage, h
 
 	switch {
 	case t.refused():
-	case t.exemption == nil && !pace.From(ctx).Admit(ctx, t.commit.Partition):
-		t.turnAway(ctx, &UnavailableError{Cause: errOverloaded, RetryAfter: pace.ClientPatience})
+	case t.unkeyedRun == nil && !pace.From(ctx).Admit(ctx, t.commit.Partition):
+		t.failBeforePass(ctx, &UnavailableError{Cause: errOverloaded, RetryAfter: pace.ClientPatience})
 	case t.need.needed():
 		// A client that disconnects must not interrupt an external call and leave its claim in
 		// doubt.
@@ -64,7 +64,7 @@ func (r *request) passWithRetries(ctx context.Context, g consumer.Gate) {
 		cause := t.result.cause
 		locked := cause == CauseInProgress && t.stage.prepared() // see [ErrLocked]
 		lostRace := cause == CauseStateMoved
-		resultAtRisk := (cause == CauseUnavailable || locked) && t.mustHold()
+		resultAtRisk := (cause == CauseUnavailable || locked) && t.mayHoldClaim()
 
 		again := lostRace || resultAtRisk
 		if !again || time.Now().After(deadline) || !backoff.Sleep(ctx, pause.Wait(try)) {
@@ -99,8 +99,8 @@ func (r *request) read(ctx context.Context, m *azservicebus.ReceivedMessage, h *
 	switch {
 	case t.refused():
 		return &t.result
-	case t.exemption != nil:
-		res = t.runExempt(ctx, openGate{})
+	case t.unkeyedRun != nil:
+		res = t.runUnkeyed(ctx, openGate{})
 	default:
 		t.lookedUp()
 		res = t.runHandler(ctx, nil)
@@ -168,7 +168,7 @@ type requestGate struct {
 	caller context.Context //nolint:containedctx // the steps run under another context, which never ends
 }
 
-func (g requestGate) begun() bool { return g.t.mustHold() || g.t.runs > 0 }
+func (g requestGate) begun() bool { return g.t.mayHoldClaim() || g.t.runs > 0 }
 
 // Cutoff returns a channel that is closed once the server's shutdown forbids a run. A request that
 // has begun gets half the drain, because its caller may never retry.

@@ -31,7 +31,7 @@ type finding struct {
 // newFinding returns a finding about the expired claim in a preview of t.
 func newFinding(t *transaction, preview Result) *finding {
 	t.lookedUp()
-	t.need.inherit()
+	t.need.continueClaim()
 	return &finding{t: t, preview: preview, expired: preview.Outcome.Existing}
 }
 
@@ -135,7 +135,7 @@ func (f *finding) rewrite(ctx context.Context, recorded []steps.Step) Result {
 // a Cause nor a Judgement.
 func (f *finding) edit(write func(*claimEditor) *result) Result {
 	t := f.t
-	editor := claimEditor{arrival: t.arrival, leases: t.need.leaseConfig(t.pipeline.leases), spent: &t.cost}
+	editor := claimEditor{incomingMessage: t.incomingMessage, leases: t.need.leaseConfig(t.pipeline.leases), spent: &t.cost}
 	res := write(&editor)
 
 	r := t.export(res)

@@ -42,7 +42,7 @@ func (openGate) Await(ctx context.Context, ready <-chan struct{}) error {
 
 func (g openGate) Queue(ctx context.Context, ready <-chan struct{}) error { return g.Await(ctx, ready) }
 
-func (openGate) Failing() bool { return false }
+func (openGate) LikelyToFail() bool { return false }
 
 func (openGate) BeforeRun(context.Context) {}
 
@@ -66,14 +66,14 @@ func (g rerunGate) Store(ctx context.Context, step func() breaker.Report) (break
 // await waits until ready receives.
 func await(ctx context.Context, g consumer.Gate, ready <-chan struct{}) *result {
 	if err := g.Await(ctx, ready); err != nil {
-		return denied(err)
+		return notStarted(err)
 	}
 	return nil
 }
 
-// awaitTick waits until the pacer grants a token. A nil token needs no wait. The message keeps its
+// awaitToken waits until the pacer grants a token. A nil token needs no wait. The message keeps its
 // slot, so that the worker receives no more, unless only its partition is throttled.
-func awaitTick(ctx context.Context, g consumer.Gate, token *pace.Token) *result {
+func awaitToken(ctx context.Context, g consumer.Gate, token *pace.Token) *result {
 	if token == nil {
 		return nil
 	}
@@ -93,7 +93,7 @@ func awaitTick(ctx context.Context, g consumer.Gate, token *pace.Token) *result 
 
 	if err != nil {
 		token.Leave()
-		return denied(err)
+		return notStarted(err)
 	}
 	return nil
 }
@@ -119,9 +119,9 @@ func reportOf(res *result, s stage) breaker.Report {
 		report.Response = breaker.Responded
 	case CauseUncertain:
 		// A conflict on one document ID is never a store outage, even if nothing else commits.
-		if res.refused && res.reason != reason.ConflictUnread {
+		if res.mayBeOutage && res.reason != reason.ConflictUnread {
 			report.Response = breaker.WriteFailed
-			report.Err = rejectedWriteError(res.err)
+			report.Err = failedWriteError(res.err)
 		}
 	case CauseUnavailable:
 		report.Response = breaker.Unavailable
@@ -132,7 +132,7 @@ func reportOf(res *result, s stage) breaker.Report {
 	return report
 }
 
-// rejectedWriteError explains, for logs and health, why a failed write counts as a store outage.
-func rejectedWriteError(err error) error {
+// failedWriteError explains, for logs and health, why a failed write counts as a store outage.
+func failedWriteError(err error) error {
 	return fmt.Errorf("the store passes health probes, but rejected a write and has accepted none since: %w", err)
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// An arrival is an admitted message together with its commit, at one location in the store. The
-// store's responses are judged against it. A copy is independent of the original.
-type arrival struct {
+// An incomingMessage is an admitted message together with its commit, at one location in the store.
+// The store's responses are judged against it. A copy is independent of the original.
+type incomingMessage struct {
 	pipeline *Pipeline
 	message  Message
 	commit   Commit
@@ -28,9 +28,10 @@ type arrival struct {
 	route string // the names in path, joined by slashes
 }
 
-// newArrival returns m at its location under the current settings. Its commit has no effects yet.
-func newArrival(p *Pipeline, m *Message, request bool) arrival {
-	return arrival{
+// newIncomingMessage returns m at its location under the current settings. Its commit has no
+// effects yet.
+func newIncomingMessage(p *Pipeline, m *Message, request bool) incomingMessage {
+	return incomingMessage{
 		pipeline: p,
 		message:  *m,
 		request:  request,
@@ -56,7 +57,7 @@ func newArrival(p *Pipeline, m *Message, request bool) arrival {
 }
 
 // withNewAttempt returns a copy whose commit has an ID that no earlier write has carried.
-func (a *arrival) withNewAttempt() arrival {
+func (a *incomingMessage) withNewAttempt() incomingMessage {
 	next := *a
 	c := &next.commit
 	c.Attempt = rand.Text()
@@ -65,7 +66,7 @@ func (a *arrival) withNewAttempt() arrival {
 
 // setRoute adopts a route that is longer than the known one. Routers behind opaque middleware are
 // seen only during a run.
-func (a *arrival) setRoute(path route) {
+func (a *incomingMessage) setRoute(path route) {
 	if len(path) <= len(a.path) {
 		return
 	}
@@ -77,15 +78,15 @@ func (a *arrival) setRoute(path route) {
 	}
 }
 
-func (a *arrival) location() location { return location{a.commit.Key, a.commit.Partition} }
+func (a *incomingMessage) location() location { return location{a.commit.Key, a.commit.Partition} }
 
-func (a *arrival) recordKey() recordKey {
+func (a *incomingMessage) recordKey() recordKey {
 	return recordKey{a.commit.PartitionKey(), a.commit.DocumentID}
 }
 
 // relocate moves the message to l. A message with a record at an earlier location is judged,
 // claimed and relayed there.
-func (a *arrival) relocate(l location) {
+func (a *incomingMessage) relocate(l location) {
 	id := l.key.DocumentID()
 	a.message.Key = l.key
 	a.message.DocumentID = id
@@ -96,20 +97,20 @@ func (a *arrival) relocate(l location) {
 }
 
 // find reads the inbox record at the message's location.
-func (a *arrival) find(ctx context.Context) (Record, error) {
+func (a *incomingMessage) find(ctx context.Context) (Record, error) {
 	return a.pipeline.find(ctx, a.commit.Partition, a.commit.DocumentID)
 }
 
-// sequenceRecordTTL is the lifetime of the record from [arrival.commitToWrite]. It only has to
-// outlast a late write: the message is completed before the next one runs, and until then a repeat
-// is harmless.
+// sequenceRecordTTL is the lifetime of the record from [incomingMessage.commitToWrite]. It only has
+// to outlast a late write: the message is completed before the next one runs, and until then a
+// repeat is harmless.
 const sequenceRecordTTL = 24 * time.Hour
 
 // commitToWrite returns a.commit, except for a WithoutRecord commit without a version in a session.
 // That gets an inbox record for this one message. Suppose that the write of message 1 times out and
 // is repeated, and message 2 then changes the same document. Without the record, the first write
 // could land last and undo message 2. The record is not the key's, so senders can still reuse keys.
-func (a *arrival) commitToWrite() Commit {
+func (a *incomingMessage) commitToWrite() Commit {
 	c := a.commit
 	mayLandTwice := c.WithoutRecord && c.Version == nil
 	if !a.pipeline.config.Sessions || !mayLandTwice || c.SequenceNumber == 0 {
@@ -128,7 +129,7 @@ func (a *arrival) commitToWrite() Commit {
 // outgoingScope returns the stem of the MessageIds that effects send. They are stored with the
 // commit, so runs need not agree on them. The attempt is still left out where possible: if a forced
 // failover loses the commit, receivers then recognise the messages of its repetition.
-func (a *arrival) outgoingScope(ctx context.Context, effects Effects) string {
+func (a *incomingMessage) outgoingScope(ctx context.Context, effects Effects) string {
 	p := a.pipeline
 	scope := identity.Scope(a.commit.DocumentID, a.commit.Partition)
 
@@ -149,7 +150,7 @@ const maxDifferences = 20
 
 // judge turns a store's response into the result of the pass. [Judge] decides, and the rest is the
 // cause, the reason code and the text for a dead letter.
-func (a *arrival) judge(o Outcome) *result {
+func (a *incomingMessage) judge(o Outcome) *result {
 	if o.Existing == nil {
 		if j := Judge(a.commit, o, nil); j.Committed() {
 			return &result{cause: CauseCommitted, outcome: o, judgement: j}
@@ -158,9 +159,9 @@ func (a *arrival) judge(o Outcome) *result {
 	return a.judgeUnwritten(o)
 }
 
-// judgeUnwritten is [arrival.judge] for a response that has found a record, as after a 409, or has
-// written nothing.
-func (a *arrival) judgeUnwritten(o Outcome) *result {
+// judgeUnwritten is [incomingMessage.judge] for a response that has found a record, as after a 409,
+// or has written nothing.
+func (a *incomingMessage) judgeUnwritten(o Outcome) *result {
 	p, existing := a.pipeline, o.Existing
 
 	// The routers may have changed since the record was stored, so the types are made comparable.
@@ -196,7 +197,7 @@ func (a *arrival) judgeUnwritten(o Outcome) *result {
 	case r.judgement.Committed(): // the message will be completed
 		return r.as(CauseCommitted, "", otherProgramWarning(a.commit, *existing))
 	case r.judgement == Conflict && p.leases.grace.covers(existing.Claim): // its holder may yet release it
-		return r.inProgress(lapsedInOutage)
+		return r.inProgress(expiredInOutage)
 	case r.judgement == Conflict:
 		r.differences = p.differences(a.message, *existing)
 	}

@@ -50,7 +50,7 @@ func (e *engine) Begin(
 ) (context.Context, consumer.Job) {
 	j := &job{
 		engine:     e,
-		t:          transaction{arrival: arrival{pipeline: e.pipeline}},
+		t:          transaction{incomingMessage: incomingMessage{pipeline: e.pipeline}},
 		sending:    sending{outboxes: e.pipeline.outboxes},
 		messageID:  body.MessageID(m),
 		sequence:   consumer.SequenceOf(m),
@@ -127,8 +127,8 @@ func (j *job) Status() consumer.Status {
 		Runs:       t.runs,
 		Decided:    t.run != nil && t.run.decided(),
 		NeedsClaim: t.need.needed(),
-		Claimed:    t.mustHold(),
-		Unanswered: t.raced && r.cause != CauseCommitted && t.writeMayLand(),
+		Claimed:    t.mayHoldClaim(),
+		Unanswered: t.hadLateWrite && r.cause != CauseCommitted && t.writeMayLand(),
 	}
 
 	if t.hung() {
@@ -154,7 +154,7 @@ func (j *job) DeliveriesLow(restarts int) {
 func (j *job) Drop() {
 	t, r := &j.t, j.t.result
 	j.t = transaction{
-		arrival: arrival{
+		incomingMessage: incomingMessage{
 			pipeline: t.pipeline,
 			commit:   Commit{DocumentID: t.commit.DocumentID, Partition: t.commit.Partition},
 		},

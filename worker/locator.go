@@ -52,7 +52,7 @@ type located struct {
 
 // find returns the inbox record of a, from the first earlier location that has one, or else from
 // the current location. a is nil if the message cannot be read.
-func (l *locator) find(ctx context.Context, a *arrival) (located, error) {
+func (l *locator) find(ctx context.Context, a *incomingMessage) (located, error) {
 	p := l.pipeline
 
 	var other identity.Key
@@ -173,7 +173,7 @@ func newRefinement(former, current admission.KeySource) *refinement {
 // A claim never is, because its calls may be those of a changed copy of a, and it has not ended.
 // Neither is a record that cannot be compared as the current settings would compare it: a duplicate
 // could differ from it in a member that is now ignored.
-func (f *refinement) separates(a arrival, former location, r Record) bool {
+func (f *refinement) separates(a incomingMessage, former location, r Record) bool {
 	if r.Claim != nil || r.Erased || r.Fingerprint == nil {
 		return false
 	}

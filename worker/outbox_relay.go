@@ -273,7 +273,7 @@ func (s *outboxSweep) takeUp(ctx context.Context, u Unsent, lost *atomic.Int64) 
 
 	skip := func() bool { return ctx.Err() != nil || lost.Load() >= maxLostRaces }
 	if !skip() {
-		s.awaitTick(ctx, u)
+		s.awaitToken(ctx, u)
 	}
 	if skip() {
 		s.skipped.Store(true)
@@ -288,11 +288,11 @@ func (s *outboxSweep) takeUp(ctx context.Context, u Unsent, lost *atomic.Int64) 
 	return taken, err == nil, err
 }
 
-// awaitTick waits until a throttled store has room for u, or ctx ends.
-func (s *outboxSweep) awaitTick(ctx context.Context, u Unsent) {
-	if tick := pace.From(ctx).Start(u.Partition); tick != nil {
+// awaitToken waits until a throttled store has room for u, or ctx ends.
+func (s *outboxSweep) awaitToken(ctx context.Context, u Unsent) {
+	if token := pace.From(ctx).Start(u.Partition); token != nil {
 		s.paced.Store(true)
-		awaitTick(ctx, openGate{}, tick)
+		awaitToken(ctx, openGate{}, token)
 	}
 }
 

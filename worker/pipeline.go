@@ -156,14 +156,14 @@ func (p *Pipeline) process(ctx context.Context, t *transaction) Result {
 // returns a result, the transaction cannot go on.
 func (p *Pipeline) beginVerified(ctx context.Context, m *azservicebus.ReceivedMessage) (*transaction, *result) {
 	err := p.manifest.verify(ctx)
-	t := &transaction{arrival: arrival{pipeline: p}}
+	t := &transaction{incomingMessage: incomingMessage{pipeline: p}}
 	t.admit(m, p.handler)
 
 	switch {
 	case t.refused():
 		return t, &t.result
-	case t.exemption != nil && m.DeadLetterReason != nil: // its review needs the key and the partition
-		return t, refused(t.exemption.refusal)
+	case t.unkeyedRun != nil && m.DeadLetterReason != nil: // its review needs the key and the partition
+		return t, refused(t.unkeyedRun.refusal)
 	case err != nil:
 		return t, storeFailed(ctx, err, t.runs)
 	}
@@ -188,11 +188,11 @@ func (p *Pipeline) preview(
 	if res != nil {
 		return t, t.export(res), false
 	}
-	if t.exemption != nil {
-		return t, t.export(t.exemption.preview()), false
+	if t.unkeyedRun != nil {
+		return t, t.export(t.unkeyedRun.preview()), false
 	}
 
-	found, err := t.locator.find(ctx, &t.arrival)
+	found, err := t.locator.find(ctx, &t.incomingMessage)
 	record, earlier := found.record, found.earlier
 	if earlier != nil {
 		mustMove = t.locator.forbidsRunAt(*earlier)
@@ -254,12 +254,12 @@ func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) 
 		homeID:   key.DocumentID(),
 		earlier:  p.manifest.earlierLocations(m),
 	}
-	t := transaction{arrival: arrival{pipeline: p}}
+	t := transaction{incomingMessage: incomingMessage{pipeline: p}}
 	t.admit(m, p.handler)
 
-	var readable *arrival
+	var readable *incomingMessage
 	if t.admitted {
-		readable = &t.arrival
+		readable = &t.incomingMessage
 	}
 
 	found, err := l.find(ctx, readable)

@@ -32,9 +32,9 @@ type result struct {
 
 	// replay is the outbox that a duplicate has found, or nil.
 	replay *Unsent
-	// refused is true if the store has failed a write although it passes probes, so either the
+	// mayBeOutage is true if the store has failed a write although it passes probes, so either the
 	// store or the message may be at fault: see [UncertainError.Refused].
-	refused bool
+	mayBeOutage bool
 	// notStarted is true if the gate did not let a run, a store call or a wait go ahead.
 	notStarted bool
 	// beforeDoubt is the cause that CauseClaimExpired replaced.
@@ -105,7 +105,7 @@ func (r *result) dependsOnReads() bool {
 	case CauseRejected, CauseIgnored, CauseInvalidEffects, CauseUnstorable:
 		return true
 	case CauseUncertain:
-		return !r.refused && r.judgement == 0
+		return !r.mayBeOutage && r.judgement == 0
 	}
 	return r.handlerRetries()
 }
@@ -154,7 +154,7 @@ func classify(err error) *result {
 		return r.as(CauseStateMoved, reason.StateKeptChanging, "")
 	}
 	if e, ok := errors.AsType[*UncertainError](err); ok {
-		r.refused = e.Refused
+		r.mayBeOutage = e.Refused
 		return r.as(CauseUncertain, cmp.Or(e.Reason, reason.NeverStorable),
 			cmp.Or(e.Detail, "The store could not commit this message: "+textfmt.ErrorText(e.Cause)+"."))
 	}
@@ -289,9 +289,10 @@ func interrupted(cause error) *result {
 	return r.as(CauseStopped, "", "")
 }
 
-// denied returns the result for an error from a [consumer.Gate], which has not let the pass go on.
-func denied(err error) *result {
-	if d, ok := errors.AsType[*consumer.Denial](err); ok {
+// notStarted returns the result for an error from a [consumer.Gate], which has not let the pass go
+// on.
+func notStarted(err error) *result {
+	if d, ok := errors.AsType[*consumer.NotStarted](err); ok {
 		return &result{cause: Cause(d.Cause), reason: d.Reason, detail: d.Detail, err: d.Err, notStarted: true}
 	}
 

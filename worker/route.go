@@ -173,9 +173,9 @@ func (r *Router) Handle(ctx context.Context, m Message) (Effects, error) {
 // a reconciler, middleware has hidden the router from the worker, so it is consulted here.
 func callRoute(ctx context.Context, h Handler, m Message) (Effects, error) {
 	u := runOf(ctx, m)
-	switch ignoring := u != nil && u.exemption.ignoring(); {
+	switch ignoring := u != nil && u.unkeyedRun.ignoring(); {
 	case ignoring && !inspect(h, m).ignored: // middleware has changed the type
-		return Effects{}, u.exemption.revoke()
+		return Effects{}, u.unkeyedRun.revoke()
 	case !ignoring && u.leavesUnclaimedFor(h, m):
 		return Effects{}, errRerouted
 	}

@@ -23,8 +23,8 @@ type run struct {
 	partition string
 	lease     *lease // nil unless the run holds the claim
 	turn      *turn  // nil unless the run has its partition's turn
-	// exemption is nil unless the message lacks its key or partition.
-	exemption *exemption
+	// unkeyedRun is nil unless the message lacks its key or partition.
+	unkeyedRun *unkeyedRun
 	// callsNothing is true if the run began for an [Unclaimed] handler, and insideUnclaimed counts
 	// the calls of such handlers that have not returned.
 	callsNothing    bool
@@ -220,7 +220,7 @@ func (u *run) checkUnread() error {
 // external call, so passing its error on does not mean that nothing happened. u may be nil.
 func (u *run) readFailed() {
 	if u != nil && u.lease != nil {
-		u.lease.ledger.Suspect()
+		u.lease.ledger.MayHaveActed()
 	}
 }
 

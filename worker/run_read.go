@@ -109,7 +109,7 @@ var claimedReadBackoff = backoff.Policy{Base: 200 * time.Millisecond, Max: 5 * t
 // rest to the handler. If the store still fails, the claim stays in doubt.
 func (u *run) readStore(ctx context.Context, read func(context.Context) (cost, error)) error {
 	// A run without a key or a partition has nothing that it could read.
-	if err := u.exemption.revoke(); err != nil {
+	if err := u.unkeyedRun.revoke(); err != nil {
 		return err
 	}
 

@@ -8,12 +8,12 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// An exemption lets a message run without its key or partition, because it will store nothing: a
+// An unkeyedRun lets a message run without its key or partition, because it will store nothing: a
 // router ignores its type, or it is a [Committer.Read]. If the run needs the key or the partition
 // after all, admission's refusal stands.
 //
 // An ignored message still runs, because middleware may give it a type that has a handler.
-type exemption struct {
+type unkeyedRun struct {
 	refusal *reason.Refusal
 	// read is true for [Committer.Read], and false for a message that a router ignores.
 	read bool
@@ -22,18 +22,18 @@ type exemption struct {
 }
 
 // newUnkeyedRun returns nil unless a readable message that admission has refused may run even so.
-func newUnkeyedRun(h Handler, m Message, refusal *reason.Refusal) *exemption {
+func newUnkeyedRun(h Handler, m Message, refusal *reason.Refusal) *unkeyedRun {
 	_, read := h.(*readOnly)
 	readWithoutPartition := read && refusal.Reason == reason.MissingPartition
 	if readWithoutPartition || inspect(h, m).ignored {
-		return &exemption{refusal: refusal, read: read}
+		return &unkeyedRun{refusal: refusal, read: read}
 	}
 	return nil
 }
 
 // revoke notes that the run needs its key or partition after all, and returns admission's refusal.
 // It returns nil if e is nil.
-func (e *exemption) revoke() error {
+func (e *unkeyedRun) revoke() error {
 	if e == nil {
 		return nil
 	}
@@ -43,10 +43,10 @@ func (e *exemption) revoke() error {
 }
 
 // ignoring reports whether the run may do nothing but ignore its message. e may be nil.
-func (e *exemption) ignoring() bool { return e != nil && !e.read }
+func (e *unkeyedRun) ignoring() bool { return e != nil && !e.read }
 
 // guard returns h without any effects other than [Ignore].
-func (e *exemption) guard(h Handler) Handler {
+func (e *unkeyedRun) guard(h Handler) Handler {
 	return HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
 		effects, err := h.Handle(ctx, m)
 		if err == nil && effects.ignored == "" {
@@ -57,7 +57,7 @@ func (e *exemption) guard(h Handler) Handler {
 }
 
 // conclude returns the message's result, given the result of its run.
-func (e *exemption) conclude(ctx context.Context, res *result) *result {
+func (e *unkeyedRun) conclude(ctx context.Context, res *result) *result {
 	final := res.cause == CauseIgnored || res.cause == CauseRejected
 	interrupted := ctx.Err() != nil || errors.Is(res.err, ErrStopping)
 
@@ -69,7 +69,7 @@ func (e *exemption) conclude(ctx context.Context, res *result) *result {
 }
 
 // preview returns the result that is expected for a message that a router ignores.
-func (e *exemption) preview() *result {
+func (e *unkeyedRun) preview() *result {
 	return &result{
 		cause:  CauseIgnored,
 		reason: reason.UnknownType,

@@ -41,14 +41,14 @@ import (
 // A method that returns a [result] ends the pass with it, or returns nil to let the pass go on. A
 // method that is also given a result returns that one, or another that overrides it.
 type transaction struct {
-	arrival // the message and its commit
+	incomingMessage // the message and its commit
 
 	handler  Handler
 	admitted bool
 	locator  locator
 	need     claimNeed
-	// exemption is nil unless the message runs although it lacks its key or partition.
-	exemption *exemption
+	// unkeyedRun is nil unless the message runs although it lacks its key or partition.
+	unkeyedRun *unkeyedRun
 
 	// mayRepeat is true if the message may be committed already, as a redelivery may.
 	mayRepeat bool
@@ -69,9 +69,9 @@ type transaction struct {
 	drain *drain.Drain
 	// beforeRun is [consumer.Gate.BeforeRun] for the current pass, or nil.
 	beforeRun func(context.Context)
-	// raced is true once this process has had a write for the key that was in flight or got no
-	// response. That write may have committed the key.
-	raced bool
+	// hadLateWrite is true once this process has had a write for the key that was in flight or got
+	// no response. That write may have committed the key.
+	hadLateWrite bool
 	// lockedAt is when the message or its session was locked, so every earlier delivery had ended
 	// by then. It is zero outside of a worker.
 	lockedAt time.Time
@@ -95,7 +95,7 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	}
 
 	*t = transaction{handler: h, admitted: true}
-	t.arrival = newArrival(p, &message, body.IsRequest(m))
+	t.incomingMessage = newIncomingMessage(p, &message, body.IsRequest(m))
 	t.locator = locator{
 		pipeline: p,
 		home:     location{message.Key, message.Partition},
@@ -118,8 +118,8 @@ func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 	t.beforeRun = g.BeforeRun
 
 	// Detour, unkeyed run: if the message lacks its key or partition, but will store nothing.
-	if t.exemption != nil {
-		t.result = *t.runExempt(ctx, g)
+	if t.unkeyedRun != nil {
+		t.result = *t.runUnkeyed(ctx, g)
 		return
 	}
 
@@ -257,7 +257,7 @@ func (t *transaction) runWhenAllowed(
 
 	switch {
 	case err != nil:
-		return denied(err)
+		return notStarted(err)
 	case res != nil:
 		return res
 	}
@@ -271,7 +271,7 @@ func (t *transaction) runHandler(ctx context.Context, pending []Read) *result {
 	// No run begins in the second half of a graceful stop. The gate has checked that, but a claim
 	// or a reconciler may have taken long since.
 	if supervise.Closed(t.drain.Halfway()) {
-		return denied(ErrStopping)
+		return notStarted(ErrStopping)
 	}
 
 	t.runs++
@@ -378,11 +378,11 @@ func (t *transaction) finish(ctx context.Context, d *drain.Drain) {
 }
 
 // handleRefusal starts the transaction of a message that admission has refused. The refusal is its
-// result, unless the message can have an [exemption].
+// result, unless the message can have an [unkeyedRun].
 func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, refusal *reason.Refusal) {
 	p := t.pipeline
 
-	var e *exemption
+	var e *unkeyedRun
 	message, readable := p.manifest.admitter().Decode(m)
 	if readable {
 		e = newUnkeyedRun(h, message, refusal)
@@ -392,39 +392,41 @@ func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, 
 		return
 	}
 
-	*t = transaction{handler: e.guard(h), exemption: e}
-	t.arrival = newArrival(p, &message, body.IsRequest(m))
+	*t = transaction{handler: e.guard(h), unkeyedRun: e}
+	t.incomingMessage = newIncomingMessage(p, &message, body.IsRequest(m))
 	t.setRoute(inspect(h, message).path)
 	t.need.callsNothing = e.ignoring()
 	t.lookedUp() // it can have no record
 }
 
 // refused reports whether admission has ended the transaction.
-func (t *transaction) refused() bool { return !t.admitted && t.exemption == nil }
+func (t *transaction) refused() bool { return !t.admitted && t.unkeyedRun == nil }
 
-// runExempt runs the handler of a message that lacks its key or partition. The result is not nil.
-func (t *transaction) runExempt(ctx context.Context, g consumer.Gate) *result {
+// runUnkeyed runs the handler of a message that lacks its key or partition. The result is not nil.
+func (t *transaction) runUnkeyed(ctx context.Context, g consumer.Gate) *result {
 	if t.run != nil {
 		t.discardRun()
 	}
 
 	var res *result
-	err := g.Handler(ctx, func() { res = t.exemption.conclude(ctx, t.runHandler(ctx, nil)) })
+	err := g.Handler(ctx, func() { res = t.unkeyedRun.conclude(ctx, t.runHandler(ctx, nil)) })
 	if err != nil {
-		return denied(err)
+		return notStarted(err)
 	}
 	return res
 }
 
 // interrupt stores err, the reason why the next pass cannot begin, as the result.
-func (t *transaction) interrupt(err error) { t.result = *denied(err).withDetailOf(&t.result) }
+func (t *transaction) interrupt(err error) { t.result = *notStarted(err).withDetailOf(&t.result) }
 
-// turnAway ends a transaction before its first pass, with the store's failure as the result.
-func (t *transaction) turnAway(ctx context.Context, err error) { t.result = *storeFailed(ctx, err, 0) }
+// failBeforePass ends a transaction before its first pass, with the store's failure as the result.
+func (t *transaction) failBeforePass(ctx context.Context, err error) {
+	t.result = *storeFailed(ctx, err, 0)
+}
 
-// mustHold reports whether the message holds a claim, or may hold one. Giving up the transaction
-// could then leave an external call in doubt.
-func (t *transaction) mustHold() bool { return t.lease != nil }
+// mayHoldClaim reports whether the message holds a claim, or may hold one. Giving up the
+// transaction could then leave an external call in doubt.
+func (t *transaction) mayHoldClaim() bool { return t.lease != nil }
 
 // export returns the public form of a result, which may be nil.
 func (t *transaction) export(res *result) Result {

@@ -58,11 +58,11 @@ func (t *transaction) claim(ctx context.Context, g consumer.Gate) *result {
 // retryWithClaim repeats the pass under a claim if an [Unclaimed] message has found an expired
 // claim on its key. Only a claimed run accounts for the calls of that claim.
 func (t *transaction) retryWithClaim(ctx context.Context, g consumer.Gate, res *result) *result {
-	if !t.need.missed(res) {
+	if !t.need.foundExpiredClaim(res) {
 		return res
 	}
 
-	t.need.inherit()
+	t.need.continueClaim()
 	if t.stage.prepared() {
 		t.withdrawCommit()
 	}
@@ -104,7 +104,7 @@ func (t *transaction) acquire(ctx context.Context) *result {
 
 // takeOver is [transaction.claim] after the judgement that another attempt's claim has expired.
 func (t *transaction) takeOver(ctx context.Context, g consumer.Gate, judged *result) *result {
-	t.need.inheritCalls(judged.outcome.Existing)
+	t.need.noteEarlierCalls(judged.outcome.Existing)
 	history, res := t.reconcile(ctx, judged)
 	if res != nil || t.stage.prepared() {
 		return res
@@ -131,7 +131,7 @@ func (t *transaction) reconcile(ctx context.Context, judged *result) (steps.Hist
 		return steps.History{Steps: history.Steps}, nil
 	}
 	if p.leases.grace.covers(expired.Claim) {
-		return history, judged.inProgress(lapsedInOutage)
+		return history, judged.inProgress(expiredInOutage)
 	}
 
 	switch reconciler := t.reconciler(); {
@@ -225,7 +225,7 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 	case isInDoubt(t.run.err):
 		l.ledger.Doubt()
 	case !hadNoEffect(t.run.err) && mayHaveActed(res):
-		l.ledger.Suspect()
+		l.ledger.MayHaveActed()
 	}
 
 	if t.run.err != nil && (res.is(CauseHandlerError) || res.is(CauseRetryLater)) {
@@ -373,7 +373,7 @@ func (t *transaction) concludeClaim(ctx context.Context, g consumer.Gate, res *r
 		}
 
 		res = res.inDoubt(fmt.Sprintf("Nothing was stored: %v. %s", res.err, why))
-		if t.raced { // an earlier write of this commit may still land
+		if t.hadLateWrite { // an earlier write of this commit may still land
 			return t.unlessOverridden(ctx, g, res, t.renewClaim)
 		}
 	case retried && !t.stage.prepared():

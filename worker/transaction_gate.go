@@ -34,10 +34,10 @@ func (t *transaction) withStore(ctx context.Context, g consumer.Gate, call func(
 	// specific to this message is an outage, or the other way round.
 	switch {
 	case err != nil:
-		return denied(err)
+		return notStarted(err)
 	case blame == breaker.Store && res.cause == CauseUncertain:
 		unavailable := res.as(CauseUnavailable, "", res.detail)
-		unavailable.err = rejectedWriteError(res.err)
+		unavailable.err = failedWriteError(res.err)
 		return unavailable
 	case blame == breaker.Message && res.cause != CauseUncertain:
 		return result{err: res.err}.as(CauseUnstorable, reason.NeverStorable,
@@ -66,10 +66,10 @@ func (t *transaction) unlessOverridden(
 // awaitPace waits for a token from the pacer, which slows the worker after a 429. A [Request] does
 // not wait here, and neither does a message that holds a claim.
 func (t *transaction) awaitPace(ctx context.Context, g consumer.Gate) *result {
-	if t.request || t.mustHold() {
+	if t.request || t.mayHoldClaim() {
 		return nil
 	}
-	return awaitTick(ctx, g, pace.From(ctx).Start(t.commit.Partition))
+	return awaitToken(ctx, g, pace.From(ctx).Start(t.commit.Partition))
 }
 
 // hung reports whether a call that ignored its context is still running.

@@ -46,7 +46,7 @@ func (t *transaction) writeMayLand() bool { return t.pipeline.lateWrites.mayLand
 
 // noteLateWrites remembers that a write may land. By the time the result is known, its horizon may
 // have passed, and it may have landed unnoticed.
-func (t *transaction) noteLateWrites() { t.raced = t.raced || t.writeMayLand() }
+func (t *transaction) noteLateWrites() { t.hadLateWrite = t.hadLateWrite || t.writeMayLand() }
 
 // awaitLateWrites holds back a result that gives up on the message until no write can commit it
 // any more. It returns res or the result that overrides it.
@@ -60,7 +60,7 @@ func (t *transaction) awaitLateWrites(ctx context.Context, g consumer.Gate, res 
 	// A claim has stopped the writes of earlier deliveries.
 	earlierDeliveryMayWrite := t.lease == nil && !t.earlierWriteDeadline(res).IsZero()
 	switch {
-	case !t.givesUp(res), !t.raced && !earlierDeliveryMayWrite:
+	case !t.givesUp(res), !t.hadLateWrite && !earlierDeliveryMayWrite:
 		return res
 	case t.lease != nil:
 		return t.unlessOverridden(ctx, g, res, t.renewClaim)
@@ -83,7 +83,7 @@ func (t *transaction) awaitLateWrites(ctx context.Context, g consumer.Gate, res 
 
 		t.endTurn(res)
 		if err := g.Sleep(ctx, pause); err != nil {
-			return denied(err).withDetailOf(res)
+			return notStarted(err).withDetailOf(res)
 		}
 	}
 }
@@ -129,13 +129,13 @@ func (t *transaction) awaitMigrationWrites(ctx context.Context, g consumer.Gate)
 	}
 
 	if err := g.Sleep(ctx, wait); err != nil {
-		return denied(err)
+		return notStarted(err)
 	}
 	return nil
 }
 
 // lookForLateWrite is [transaction.lookUpAfterRun], but also finds the record of
-// [arrival.commitToWrite].
+// [incomingMessage.commitToWrite].
 func (t *transaction) lookForLateWrite(ctx context.Context, res *result) *result {
 	if c := t.commitToWrite(); c.DocumentID != t.commit.DocumentID {
 		record, err := t.pipeline.find(ctx, c.Partition, c.DocumentID)

@@ -39,7 +39,7 @@ func (t *transaction) lookUpBeforeRun(ctx context.Context, g consumer.Gate) *res
 	switch {
 	case first && (t.alwaysLooksUp() || t.mayRepeat || mayHaveClaim):
 		res = t.withStore(ctx, g, t.lookUp)
-	case recheck && !t.mustHold() && !t.stage.prepared():
+	case recheck && !t.mayHoldClaim() && !t.stage.prepared():
 		res = t.withStore(ctx, g, t.lookForCommit)
 	}
 
@@ -69,14 +69,14 @@ func (t *transaction) lookUp(ctx context.Context) *result {
 		t.relocate(t.locator.home)
 	}
 
-	found, err := t.locator.find(ctx, &t.arrival)
+	found, err := t.locator.find(ctx, &t.incomingMessage)
 	record, earlier := found.record, found.earlier
 	if earlier != nil { // only after a manifest migration
 		if record.Claim != nil { // so that it leaves the earlier location if the claim is released
-			t.need.inherit()
+			t.need.continueClaim()
 		}
 		if record.Claim != nil && t.locator.forbidsRunAt(*earlier) {
-			res := newClaimMove(&t.arrival, earlier.location, record, &t.cost).run(ctx)
+			res := newClaimMove(&t.incomingMessage, earlier.location, record, &t.cost).run(ctx)
 			if res != nil && !committedDuringMove(res, record) {
 				return res
 			}

@@ -134,13 +134,13 @@ func (t *transaction) claimStored(claim *ClaimRecord) {
 func (t *transaction) beginRun(pending []Read) *run {
 	t.advance("beginRun")
 	t.run = &run{
-		pipeline:  t.pipeline,
-		partition: t.commit.PartitionKey(),
-		lease:     t.lease,
-		turn:      t.turn,
-		drain:     t.drain,
-		pending:   pending,
-		exemption: t.exemption,
+		pipeline:   t.pipeline,
+		partition:  t.commit.PartitionKey(),
+		lease:      t.lease,
+		turn:       t.turn,
+		drain:      t.drain,
+		pending:    pending,
+		unkeyedRun: t.unkeyedRun,
 
 		callsNothing: t.need.callsNothing,
 	}

@@ -62,7 +62,7 @@ func TestTransitions_KeepStageAndStateInStep(t *testing.T) {
 		}
 	}
 
-	explore(transaction{arrival: arrival{pipeline: &Pipeline{config: &Config{}}}}, nil)
+	explore(transaction{incomingMessage: incomingMessage{pipeline: &Pipeline{config: &Config{}}}}, nil)
 	require.Len(t, reached, int(stagePreparedClaimed)+1)
 }
 

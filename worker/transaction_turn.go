@@ -19,13 +19,13 @@ import (
 // see group.go. A follower runs on writes that are not committed yet, so its result stands only if
 // the group commits.
 
-// turnPatience is how long a run may keep the others of its partition waiting. After that the next
+// turnLimit is how long a run may keep the others of its partition waiting. After that the next
 // message runs beside it, which risks only a rerun.
 //
 // For a claimed run that reads without [Once] it would risk a call in doubt, so the limit does not
 // apply: see [run.keepTurn] and [run.serializeTurns]. Under [ClaimConfig.OnceOnly] every call is a
 // step, so it always applies.
-const turnPatience = 5 * time.Second
+const turnLimit = 5 * time.Second
 
 type (
 	turnTable = turns.Table[Read, *invitation]
@@ -53,12 +53,12 @@ func (t *transaction) awaitTurn(ctx context.Context, g consumer.Gate, afterStore
 		solo := false
 		switch call {
 		case turns.Run:
-			if g.Failing() && place.Yield() { // messages that are likely to succeed go first
+			if g.LikelyToFail() && place.Yield() { // messages that are likely to succeed go first
 				continue
 			}
 
 			t.turn = place
-			place.Limit(turnPatience)
+			place.Limit(turnLimit)
 			continue
 		case turns.LookUp:
 			res = t.withStore(ctx, g, t.lookUp)
@@ -87,7 +87,7 @@ func awaitCall(ctx context.Context, g consumer.Gate, place *turn, prepared bool)
 	case <-place.Ready():
 	default:
 		if err := wait(g, ctx, place.Ready()); err != nil {
-			return 0, denied(err)
+			return 0, notStarted(err)
 		}
 	}
 	return place.Call(), nil
@@ -96,7 +96,7 @@ func awaitCall(ctx context.Context, g consumer.Gate, place *turn, prepared bool)
 // endTurnAfterTry ends the turn, unless a claimed message waits for the store. The next message
 // would overtake that one, and could invalidate the reads on which its external call was based.
 func (t *transaction) endTurnAfterTry(res *result) {
-	claimWaitsForStore := t.mustHold() && res.cause == CauseUnavailable
+	claimWaitsForStore := t.mayHoldClaim() && res.cause == CauseUnavailable
 	if !claimWaitsForStore {
 		t.endTurn(res)
 	}

@@ -53,7 +53,7 @@ func violationOf(err error) policy.Violation {
 // beginTx gives a run its transaction, if the store has them. ctx is the run's.
 func (t *transaction) beginTx(ctx context.Context, u *run) {
 	p := t.pipeline
-	if p.txs == nil || t.exemption.ignoring() {
+	if p.txs == nil || t.unkeyedRun.ignoring() {
 		return
 	}
 

@@ -380,7 +380,7 @@ func TestThrottledRelay_StopLeavesWaitingOutboxesUntouched(t *testing.T) {
 		began := time.Now()
 		f.stop()
 		require.Less(f, time.Since(began), 3*time.Second)
-		require.Less(f, f.sends(), outboxes, "some were waiting for a tick")
+		require.Less(f, f.sends(), outboxes, "some were waiting for a token")
 
 		f.startProgram()
 		f.await(worker.EventRelayed, outboxes)

@@ -149,7 +149,7 @@ func (d *delivery) attempt(ctx context.Context) policy.Action {
 // pass takes a slot, and has the engine run the handler and commit. The job keeps the result.
 func (d *delivery) pass(ctx context.Context) {
 	if d.shouldDeferWithoutRunning() { // only with deferral, during a downstream outage
-		d.job.Interrupt(&Denial{Cause: policy.CauseHandlerOutage, Err: errDeferredWithoutRunning})
+		d.job.Interrupt(&NotStarted{Cause: policy.CauseHandlerOutage, Err: errDeferredWithoutRunning})
 		d.recordPass(d.job.Status())
 		return
 	}

@@ -35,9 +35,9 @@ func expiresAt(m *azservicebus.ReceivedMessage) time.Time {
 // expired explains the dead letter of a message that Service Bus would otherwise have discarded. It
 // uses Service Bus's own reason for an expiry, and not that of the last failure, because the
 // message has not had all its retries and a late write may still commit it.
-func (d *delivery) expired() *Denial {
+func (d *delivery) expired() *NotStarted {
 	s := d.job.Status()
 	detail := "The message's time to live was too short for another delivery. Reprocess it if it is still wanted. " +
 		"Last result: " + s.Cause.String() + ". " + cmp.Or(s.Detail, d.note.Detail)
-	return &Denial{Cause: s.Cause, Reason: reason.TTLExpired, Detail: strings.TrimSpace(detail)}
+	return &NotStarted{Cause: s.Cause, Reason: reason.TTLExpired, Detail: strings.TrimSpace(detail)}
 }

@@ -17,8 +17,8 @@ import (
 var errDeferredWithoutRunning = errors.New(
 	"worker: the message was not run because many of its kind wait for an outage")
 
-// Failing implements [Gate].
-func (d *delivery) Failing() bool {
+// LikelyToFail implements [Gate].
+func (d *delivery) LikelyToFail() bool {
 	if d.isolated() { // it has to keep its place in that order
 		return false
 	}
@@ -36,7 +36,7 @@ func (d *delivery) slotForPass(ctx context.Context) error {
 
 	priority := flow.Fresh
 	switch {
-	case d.Failing():
+	case d.LikelyToFail():
 		priority = d.parkAsLikelyToFail()
 	case retry:
 		priority = flow.Retried
@@ -61,7 +61,7 @@ func (d *delivery) slotForRun(ctx context.Context) error {
 	}
 
 	priority := flow.Resumed
-	if d.Failing() {
+	if d.LikelyToFail() {
 		priority = d.parkAsLikelyToFail()
 		if d.resources.Priority() != priority {
 			d.releaseSlot()
@@ -103,5 +103,5 @@ func (d *delivery) shouldDeferWithoutRunning() bool {
 	wait := d.c.config.Policy.HoldLimit(d.message.DeliveryCount)
 	affordable := d.twoDeliveriesLeft() && policy.UsableTTL(d.expires, time.Now()) > wait
 
-	return untried && affordable && d.Failing()
+	return untried && affordable && d.LikelyToFail()
 }

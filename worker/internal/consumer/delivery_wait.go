@@ -141,7 +141,7 @@ func (d *delivery) reloadBody(ctx context.Context) error {
 
 	m, err := d.c.deferrals.peekOne(ctx, d.sequence)
 	if m == nil {
-		return &Denial{
+		return &NotStarted{
 			Cause:  policy.CauseStopped,
 			Detail: "The message could not be peeked after its wait.",
 			Err:    err,

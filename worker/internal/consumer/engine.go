@@ -49,7 +49,7 @@ type Job interface {
 	Recheck()
 	// Pass makes one attempt to commit the message, and continues where the previous one ended.
 	Pass(ctx context.Context, g Gate)
-	// Interrupt records why there is no next pass: a [*Denial], or the cause of a context.
+	// Interrupt records why there is no next pass: a [*NotStarted], or the cause of a context.
 	Interrupt(err error)
 	// Status returns the result of the latest of these calls. During a pass, only the fields that
 	// describe the job rather than its result are current.
@@ -78,7 +78,7 @@ type Job interface {
 // A Gate is how the consumer controls a pass from the inside. The transaction hands it each step
 // that calls the store or the handler, or that waits, and the gate applies the slots, the rate
 // limit, the circuit breaker and shutdown. An error means that the step may not begin. It is a
-// [*Denial] or the cause of the context.
+// [*NotStarted] or the cause of the context.
 type Gate interface {
 	// Store runs step, which calls the store and returns what that revealed about its health. The
 	// result says whether the circuit breaker, which sees all messages, attributes a failure to the
@@ -98,16 +98,16 @@ type Gate interface {
 	// Sleep is Await for a duration. It ends as soon as shutdown begins, so that it cannot hold up
 	// the drain.
 	Sleep(ctx context.Context, d time.Duration) error
-	// Failing reports whether the job will probably fail, and so should let others go first.
-	Failing() bool
+	// LikelyToFail reports whether the job will probably fail, and so should let others go first.
+	LikelyToFail() bool
 	// Drain returns the graceful stop that a run has to observe between its steps, or nil.
 	Drain() *drain.Drain
 	// Cutoff returns a channel that is closed once shutdown forbids the job to begin a run.
 	Cutoff() <-chan struct{}
 }
 
-// A Denial is the consumer's reason for not starting a job's next step or pass.
-type Denial struct {
+// A NotStarted is the consumer's reason for not starting a job's next step or pass.
+type NotStarted struct {
 	Cause policy.Cause
 	// Reason, Detail and Err are optional, and as in worker.Result.
 	Reason string
@@ -115,7 +115,7 @@ type Denial struct {
 	Err    error
 }
 
-func (d *Denial) Error() string { return "worker: step denied: " + d.Cause.String() }
+func (d *NotStarted) Error() string { return "worker: step not started: " + d.Cause.String() }
 
 // A Status is the state of a job, as far as the consumer needs it.
 type Status struct {

@@ -23,7 +23,7 @@ var errRoutePaused = errors.New("worker: the route is paused because its failure
 // shutdown forbids it.
 func (d *delivery) Handler(ctx context.Context, step func()) error {
 	if s := d.job.Status(); !s.Claimed && d.c.waiting.Paused(s.Route, d.sequence) {
-		return &Denial{Cause: policy.CauseHandlerOutage, Err: errRoutePaused}
+		return &NotStarted{Cause: policy.CauseHandlerOutage, Err: errRoutePaused}
 	}
 	if err := d.slotForRun(ctx); err != nil {
 		return err
@@ -71,7 +71,7 @@ func (d *delivery) Queue(ctx context.Context, ready <-chan struct{}) error {
 	select {
 	case <-ready:
 		// A message that is likely to fail may yield its turn, and slotForRun finds it a slot.
-		if d.Failing() {
+		if d.LikelyToFail() {
 			return nil
 		}
 		return d.acquireSlot(ctx, d.Cutoff(), flow.Resumed)
@@ -201,7 +201,7 @@ func (d *delivery) permit(ctx context.Context) (breaker.Permit, error) {
 		// the results of the claim's calls, so it tries the store anyway.
 		return breaker.UncountedPermit(d.sequence), nil
 	}
-	return p, &Denial{Cause: policy.CauseUnavailable, Err: err}
+	return p, &NotStarted{Cause: policy.CauseUnavailable, Err: err}
 }
 
 // ensureLock makes sure that the lock will outlast a store call, renewing it if necessary. If the
@@ -214,7 +214,7 @@ func (d *delivery) ensureLock(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return interruption(ctx)
 	}
-	return &Denial{Cause: policy.CauseLockTooShort}
+	return &NotStarted{Cause: policy.CauseLockTooShort}
 }
 
 // acquireSlot waits for a slot, unless d has one. The wait ends if stop is closed.

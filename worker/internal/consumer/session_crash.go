@@ -69,7 +69,7 @@ func (c *crashCounter) begin(ctx context.Context) error {
 
 	sessions := c.mark.c.sessions
 	if c.crashes >= sessions.MaxCrashes {
-		return &Denial{Cause: policy.CauseRejected, Reason: reason.HandlerPanic, Detail: fmt.Sprintf(
+		return &NotStarted{Cause: policy.CauseRejected, Reason: reason.HandlerPanic, Detail: fmt.Sprintf(
 			"The process died %d times while decoding, handling or committing this message, the last time with no "+
 				"other message running. Fix the fatal error or the out-of-memory kill before reprocessing.",
 			c.crashes)}
@@ -85,7 +85,7 @@ func (c *crashCounter) begin(ctx context.Context) error {
 
 	if err := c.record(ctx, c.crashes+1); err != nil {
 		sessions.isolation.Release(weight)
-		return &Denial{Cause: policy.CauseLockLost, Err: err} // closes the session without spending a delivery
+		return &NotStarted{Cause: policy.CauseLockLost, Err: err} // closes the session without spending a delivery
 	}
 
 	c.weight = weight

@@ -295,8 +295,8 @@ func (l *Ledger) MarkUndecodable(name string) {
 	}
 }
 
-// Suspect records that the run may have made a call, unless its steps account for all of them.
-func (l *Ledger) Suspect() {
+// MayHaveActed records that the run may have made a call, unless its steps account for all of them.
+func (l *Ledger) MayHaveActed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

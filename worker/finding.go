@@ -135,7 +135,8 @@ func (f *finding) rewrite(ctx context.Context, recorded []steps.Step) Result {
 // a Cause nor a Judgement.
 func (f *finding) edit(write func(*claimEditor) *result) Result {
 	t := f.t
-	editor := claimEditor{incomingMessage: t.incomingMessage, leases: t.need.leaseConfig(t.pipeline.leases), spent: &t.cost}
+	leases := t.need.leaseConfig(t.pipeline.leases)
+	editor := claimEditor{incomingMessage: t.incomingMessage, leases: leases, spent: &t.cost}
 	res := write(&editor)
 
 	r := t.export(res)

@@ -16,9 +16,17 @@ var printedPaths = []string{
 	"docs/claims.md",
 	"docs/emulators.md",
 	"docs/existing-containers.md",
+	"docs/guides/existing-containers.md",
+	"docs/guides/external-calls.md",
+	"docs/guides/http.md",
+	"docs/guides/outbox.md",
 	"docs/input-files.md",
+	"docs/operations/capacity.md",
+	"docs/operations/upgrade.md",
 	"docs/outbox.md",
 	"docs/prices.json",
+	"docs/reference/cli.md",
+	"docs/reference/emulators.md",
 	"docs/upgrading.md",
 }
 

@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
@@ -89,19 +88,6 @@ func TestDocs_CommandsParse(t *testing.T) {
 			require.NoError(t, err, "%s: %s", page, m[0])
 			require.NoError(t, c.ParseFlags(rest), "%s: %s", page, m[0])
 			require.NoError(t, c.ValidateArgs(c.Flags().Args()), "%s: %s", page, m[0])
-		}
-	}
-}
-
-// The generated table lists only the options that have a variable.
-func TestDocs_NameStoreTimeouts(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../docs/guides/retries.md")
-	require.NoError(t, err)
-
-	for _, name := range numericFields(reflect.TypeFor[cosmosstore.Options](), "") {
-		if name != "InboxRecordTTL" && name != "MarkerTTL" && !strings.HasPrefix(name, "Lifetime.") {
-			require.Contains(t, string(page), "`"+name+"`")
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package review
 
 import (
-	"bytes"
 	"maps"
 	"slices"
 	"strconv"
@@ -22,8 +21,8 @@ type Filter struct {
 	MessageIDs []string
 	// Key is a key or its document ID.
 	Key string
-	// Text is a case-insensitive substring of an ID, a property, or the raw or decoded body. It
-	// also matches a whole sequence number.
+	// Text is part of an ID, a property or the body, as [queue.ContainsText] finds it in their
+	// [queue.Readings]. It also matches a whole sequence number.
 	Text string
 	// Before and After limit the enqueue time. A message without one matches neither.
 	Before, After time.Time
@@ -69,7 +68,7 @@ func (f Filter) Matches(i Item) bool {
 	return f.MatchesMessage(i.DeadLetter) &&
 		(v.Kind == Undecided || f.MatchesVerdict(v.Kind, v.State())) &&
 		(f.Key == "" || f.Key == i.Key || f.Key == i.DocumentID) &&
-		(messageContains(i.DeadLetter, f.Text) || containsFold(i.Content, f.Text))
+		(messageContains(i.DeadLetter, f.Text) || queue.ContainsText(queue.Readings(i.Content), f.Text))
 }
 
 // MatchesVerdict applies [Filter.States].
@@ -90,19 +89,19 @@ func messageContains(l *queue.Message, text string) bool {
 	}
 
 	id, _ := l.MessageID()
-	texts := []string{id}
+	fields := []string{id, l.Subject(), l.SessionID()}
 	for _, f := range l.Facts("") {
-		texts = append(texts, f.Value)
+		fields = append(fields, f.Value)
 	}
 
+	var texts []string
 	for name, v := range l.Decoded.ApplicationProperties {
-		texts = append(texts, name, queue.Value(v))
+		fields = append(fields, name, queue.Value(v), l.Property(name))
+		if binary, ok := v.([]byte); ok {
+			texts = append(texts, queue.Readings(binary)...)
+		}
 	}
 
-	content, _ := l.Content()
-	return containsFold([]byte(strings.Join(texts, "\n")), text) || containsFold(content, text)
-}
-
-func containsFold(content []byte, text string) bool {
-	return bytes.Contains(bytes.ToLower(content), bytes.ToLower([]byte(text)))
+	texts = append(texts, queue.Readings([]byte(strings.Join(fields, "\n")))...)
+	return queue.ContainsText(texts, text) || queue.ContainsText(l.BodyTexts(), text)
 }

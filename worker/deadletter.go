@@ -265,18 +265,13 @@ func describeConflict(r Result, stored string) string {
 // describeMissingBody says why a record has no body. It leaves the outcome to the review, because a
 // description is also logged, and stays on the broker where no erasure reaches it.
 func describeMissingBody(r Record) string {
-	why := "the first message's body is not kept (set WORKER_KEEP_BODIES=true for later conflicts)"
 	switch {
 	case r.Erased:
-		why = "an operator has erased the first message's record"
+		return "an operator has erased the first message's record"
 	case r.BodyTooLarge:
-		why = "the first message's body was too large to keep"
+		return "the first message's body was too large to keep"
 	}
-
-	if r.Content != nil {
-		return "the stored content was edited or is stored in another form, and " + why
-	}
-	return why
+	return "the first message's body is not kept (set WORKER_KEEP_BODIES=true for later conflicts)"
 }
 
 // byProgram returns the record's program and version in parentheses, or "" if unknown.

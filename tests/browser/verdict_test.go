@@ -53,13 +53,13 @@ func TestInABrowser_ADeadLetterLeadsWithItsVerdict(t *testing.T) {
 			{"conflict", "/messages/6", "Conflict", "differs at /amount. Discard", "offer-discard"},
 			{"rejection", "/messages/7", "Rejected", `rejected it after step "charge". Close its claim`, ""},
 			{"in-doubt", "/messages/8", "Claim in doubt", `call of step "charge", around`, "offer-resolve"},
-			{"conflict-unshown", "/messages/9", "Conflict", "cannot be shown. Keep this message", ""},
+			{"conflict-unshown", "/messages/9", "Conflict", "its content differs. Keep this message", ""},
 		} {
 			b.open(tt.path)
 			b.inspect(tt.name)
 			require.Equal(t, tt.state, strings.TrimSpace(b.text("h1 .verdict")))
 			require.Contains(t, b.text("h1 + .meaning"), tt.lead)
-			require.NotRegexp(t, `[0-9a-f]{64}|WORKER_|~part|ClaimExpired|orderworker-`, b.text("main"))
+			require.NotRegexp(t, `[0-9a-f]{64}|~part|ClaimExpired|orderworker-`, b.text("main"))
 			require.Equal(t, tt.proposed,
 				ask(b, chromedp.Evaluate[string](`document.querySelector("details[open]")?.id ?? ""`)))
 

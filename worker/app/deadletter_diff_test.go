@@ -75,6 +75,46 @@ func TestDiff_ComparesWithTheKeptBody(t *testing.T) {
 	require.Contains(t, env.Run(seatsProgram(), "get", "o-1"), `"seats": 2`)
 }
 
+func TestDiff_AgreesWithShowAboutAHandlersDocument(t *testing.T) {
+	t.Parallel()
+	env := apptest.Start(t, func(o *testenv.Options) {
+		o.Adjust = func(q *servicebus.Queue) { q.RequiresDuplicateDetection = false }
+	})
+
+	place := worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
+		return worker.Create(
+			worker.Document{Type: "order", Content: append([]byte(`{"status":"Placed",`), m.Body[1:]...)},
+			worker.Document{Name: "audit", Type: "audit", Content: []byte(`{}`)}), nil
+	})
+	p := app.Program{
+		Name:    "shop",
+		Types:   []string{"order", "audit"},
+		Handler: worker.Route(worker.ByBody("/kind"), map[string]worker.Handler{"Place": place}, worker.RejectUnknown),
+	}
+
+	w := env.Work(p)
+	for _, body := range []string{`{"kind":"Place","total":40}`, `{"kind":"Place","total":41}`} {
+		env.Send("A1", body)
+		env.WaitUntilSettled(time.Minute)
+	}
+	w.Stop()
+
+	code, diff, stderr := env.Command(p, "", "deadletter", "diff", "2")
+	require.Equal(t, 3, code)
+	require.Contains(t, stderr, "- is the handler's first document")
+
+	for _, output := range []string{diff, env.Run(p, "deadletter", "show", "2")} {
+		t.Log(output)
+		require.Regexp(t, `Note: .* includes the handler's own members\. .*WORKER_KEEP_BODIES`, output)
+		require.Contains(t, output, "  /status\n    - \"Placed\"\n  /total\n    - 40\n    + 41\n")
+		require.NotRegexp(t, `edited|cannot be (shown|listed)|[0-9a-f]{64}`, output)
+	}
+
+	require.Regexp(t, `"storedHash": ?"[0-9a-f]{64}"`, env.Run(p, "deadletter", "show", "2", "-o", "json"))
+	require.Regexp(t, `A1 +Place\n`, env.Run(p, "deadletter", "list"))
+	require.NotContains(t, env.DeadLetters()[0].Description, "edited")
+}
+
 func TestDiff_ComparesBinaryBodies(t *testing.T) {
 	t.Parallel()
 	env := withConflict(t, "\x00\x01\xfe", "\x00\x01\xff\x02", "WORKER_KEEP_BODIES=true", "WORKER_CONTENT=bytes")

@@ -32,12 +32,12 @@ type messagePage struct {
 	// Decoded is true if Body.Text was decompressed or unwrapped.
 	Decoded bool
 	// HasBody is true if there are bytes to download.
-	HasBody bool
-	Stored  string
-	Changes []review.Change
-	Facts   []queue.Fact
-	Program string
-	Offers  []offer
+	HasBody    bool
+	Stored     string
+	Comparison review.Comparison
+	Facts      []queue.Fact
+	Program    string
+	Offers     []offer
 	// Refusals explains the actions that are unavailable.
 	Refusals []string
 	// ReadOnly explains why the user cannot act.
@@ -128,16 +128,16 @@ func (s *sourcePages) find(r *http.Request) (review.Item, error) {
 func (s *sourcePages) message(w http.ResponseWriter, r *http.Request, item review.Item) error {
 	l := item.DeadLetter
 	p := messagePage{
-		Item:     item,
-		Path:     s.messagePath(r),
-		Archived: r.PathValue("archive") != "",
-		Body:     queue.BodyOf(l.Decoded, shownBody),
-		Sender:   s.causeOf(l),
-		Changes:  item.Differences(),
-		Facts:    l.Facts(s.Settings().Queue),
-		ReadOnly: s.guard.checkOperator(r),
-		Others:   s.index.sameKey(item.Digest()),
-		Running:  s.jobs.running(),
+		Item:       item,
+		Path:       s.messagePath(r),
+		Archived:   r.PathValue("archive") != "",
+		Body:       queue.BodyOf(l.Decoded, shownBody),
+		Sender:     s.causeOf(l),
+		Comparison: item.Comparison(),
+		Facts:      l.Facts(s.Settings().Queue),
+		ReadOnly:   s.guard.checkOperator(r),
+		Others:     s.index.sameKey(item.Digest()),
+		Running:    s.jobs.running(),
 	}
 
 	p.ID, _ = l.MessageID()

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+	"regexp"
 	"strings"
 	"time"
 
@@ -99,9 +100,20 @@ func (l *Message) Reason() string { return l.Property(propertyReason) }
 // Description returns the dead-letter description, or "".
 func (l *Message) Description() string { return l.Property(propertyDescription) }
 
+// comparisonSentences matches what the workers of all releases write about a conflict's hashes, and
+// about why they could not list its differences.
+var comparisonSentences = regexp.MustCompile(
+	` (Stored hash [0-9a-f]{64}[,;]|The differences cannot be listed,)[^.]*\.`)
+
+// ReadableDescription returns the description without a conflict's hashes. It also leaves out why
+// the worker listed no differences, because a review compares anew.
+func (l *Message) ReadableDescription() string {
+	return comparisonSentences.ReplaceAllString(l.Description(), "")
+}
+
 // Explanation returns a sentence with the dead-letter reason and the start of its description.
 func (l *Message) Explanation() string {
-	if description := textfmt.Truncate(l.Description(), 1000); description != "" {
+	if description := textfmt.Truncate(l.ReadableDescription(), 1000); description != "" {
 		return fmt.Sprintf("Reason: %s (%s).", l.ReasonName(), strings.TrimSuffix(description, "."))
 	}
 	return fmt.Sprintf("Reason: %s.", l.ReasonName())

@@ -33,20 +33,11 @@ const (
 // uses the stored fingerprint parameters if there are any. The result is empty if the two are equal
 // or cannot be compared.
 func (i Item) Changes() []Change {
-	if i.Stored == nil || i.Content == nil || processed(i.Verdict.Kind) {
+	if i.Stored == nil || i.Content == nil || processed(i.Verdict.Kind) || i.Verdict.SameBody() {
 		return nil
 	}
 
 	return jsonChanges(i.Stored, i.Content, i.parameters)
-}
-
-// Differences is [Item.Changes] if these are from the first message. Those from a document in another
-// form would read as if the messages differed there.
-func (i Item) Differences() []Change {
-	if i.Verdict.variant == unshown {
-		return nil
-	}
-	return i.Changes()
 }
 
 func jsonChanges(before, after []byte, parameters fingerprint.Parameters) []Change {

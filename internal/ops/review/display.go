@@ -1,6 +1,7 @@
 package review
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -27,14 +28,30 @@ func (i Item) Restated() bool {
 	}
 }
 
-// UnquotedDescription returns the dead letter's description, or "" if [Verdict.Meaning] quotes it.
-// A replaced message is shown without its verdict.
+// UnquotedDescription returns the dead letter's description, or "" if [Verdict.Meaning] quotes it or
+// is a later account of the same conflict with a commit. A replaced message is shown without its
+// verdict.
 func (i Item) UnquotedDescription() string {
-	description := i.DeadLetter.Description()
-	if !i.Replaced() && strings.Contains(i.Verdict.Meaning(), description) {
+	description := i.DeadLetter.ReadableDescription()
+	outdated := i.Verdict.Kind == Conflict && i.Verdict.variant != otherClaimed && i.NamedByVerdict()
+	if !i.Replaced() && (outdated || strings.Contains(i.Verdict.Meaning(), description)) {
 		return ""
 	}
 	return description
+}
+
+// Subject returns the message's subject, or else the type by which the handler routes it.
+func (i Item) Subject() string { return cmp.Or(i.DeadLetter.Subject(), i.messageType) }
+
+// routedType joins the types of a [worker.Commit.Route].
+func routedType(route map[string]string) string {
+	var types []string
+	for _, source := range slices.Sorted(maps.Keys(route)) {
+		if route[source] != "" {
+			types = append(types, route[source])
+		}
+	}
+	return strings.Join(types, ", ")
 }
 
 // NamedByVerdict reports whether the dead letter's reason is only another name for its verdict.
@@ -62,27 +79,17 @@ func (i Item) Steps() (facts []queue.Fact) {
 	return facts
 }
 
-// Diagnostics returns the facts for developers that neither the verdict nor the dead letter's
-// description has given. The values are untrusted text.
+// Diagnostics returns the idempotency keys of the calls in doubt, unless the dead letter's
+// description has given them. The values are untrusted text.
 func (i Item) Diagnostics() (facts []queue.Fact) {
-	description := i.DeadLetter.Description()
-	add := func(name, value string) {
-		if value != "" && !strings.Contains(description, value) {
-			facts = append(facts, queue.Fact{Name: name, Value: value})
-		}
+	if i.Verdict.First() != journal.Resolve {
+		return nil
 	}
 
-	if v := i.Verdict; v.First() == journal.Resolve {
-		for _, key := range v.claim.KeysInDoubt() {
-			add("Idempotency key", key)
+	for _, key := range i.Verdict.claim.KeysInDoubt() {
+		if !strings.Contains(i.DeadLetter.Description(), key) {
+			facts = append(facts, queue.Fact{Name: "Idempotency key", Value: key})
 		}
-	}
-	add("Stored hash", i.Verdict.StoredHash)
-	if i.Verdict.ArrivedHash != i.Verdict.StoredHash {
-		add("Message hash", i.Verdict.ArrivedHash)
-	}
-	if i.Verdict.Kind == Conflict && !strings.Contains(description, "WORKER_KEEP_BODIES") {
-		add("Hint", i.DeveloperHint())
 	}
 	return facts
 }

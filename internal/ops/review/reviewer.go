@@ -67,6 +67,10 @@ type Item struct {
 
 	// parameters determine how Stored and Content are compared.
 	parameters fingerprint.Parameters
+	// storedParts counts the first message's documents after the first.
+	storedParts int
+	// messageType is the type by which the handler routes the message, if it does.
+	messageType string
 	// partition is the message's partition key value, if it was admitted.
 	partition string
 	// recordedIn is the same, also in a store that finds records without it.
@@ -155,6 +159,7 @@ func (r *Reviewer) Examine(ctx context.Context, l *queue.Message) Item {
 	stored := result.Outcome.Existing
 	item.Verdict = verdictOf(l, result, r.settings, time.Now())
 	item.Verdict.Doubt = r.ownershipDoubt(ctx, l, stored)
+	item.messageType = routedType(result.Commit.Route)
 	item.parameters = result.Message.Fingerprint.Parameters
 	if result.Admitted {
 		item.Key = result.Message.Key.String()

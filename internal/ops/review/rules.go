@@ -54,6 +54,8 @@ const (
 	repeatsCall         = "An earlier attempt may have made its external call, and this could repeat it."
 	discardsCalls       = "Its external calls may have been made, but its records will never be stored."
 	discardsValues      = "The values in this message will not be applied."
+	discardsUnchecked   = discardsValues + " They may be the right ones."
+	askSender           = "Keep this message until the sender has told you what each contained and which is right."
 	keyHasOtherContent  = "{doing} cannot help: different content is stored under this key."
 	askFirst            = "Ask a developer to find out whether it was applied before you reprocess or discard it."
 	freeDocument        = "Ask a developer to delete the document that the cause names, then reprocess the message."
@@ -262,9 +264,28 @@ var rules = [...]rule{
 		first:    journal.Compare,
 		editable: true,
 		meaning:  "Another message with the same key was applied{since}, and how the two differ cannot be shown.",
-		advice:   "Keep this message until the sender has told you what each contained and which is right.",
+		advice:   askSender,
 		futile:   keyHasOtherContent,
-		discard:  Offer{Sentence: removesDuplicate + ".", Warning: discardsValues + " They may be the right ones."},
+		discard:  Offer{Sentence: removesDuplicate + ".", Warning: discardsUnchecked},
+	},
+	{
+		kind:     Conflict,
+		variant:  indirect,
+		first:    journal.Compare,
+		editable: true,
+		meaning:  "Another message with the same key was applied{since}, and its content differs.",
+		advice:   askSender,
+		futile:   keyHasOtherContent,
+		discard:  Offer{Sentence: removesDuplicate + ".", Warning: discardsUnchecked},
+	},
+	{
+		kind:     Conflict,
+		variant:  sameBody,
+		first:    journal.Compare,
+		editable: true,
+		meaning:  "{detail}", // the worker names both types or partitions, and gives the advice
+		futile:   keyHasOtherContent,
+		discard:  Offer{Sentence: removesDuplicate + ".", Warning: discardsUnchecked},
 	},
 	{
 		kind:     Conflict,

@@ -120,8 +120,7 @@ func TestConflict_ProposesADiscardOnlyWithItsDifference(t *testing.T) {
 
 		item := w.fail("hidden", `{"amount":41}`)
 		require.Equal(t, journal.Compare, item.Verdict.Proposed())
-		require.Contains(t, item.Verdict.Lead(), "cannot be shown. Keep this message")
-		require.NotContains(t, item.Verdict.Lead()+item.NoBody, "WORKER_")
+		require.Contains(t, item.Verdict.Lead(), "its content differs. Keep this message")
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 func (i *Item) setStored(r worker.Record) {
 	i.Stored = r.Content
 	i.StoredSession = r.SessionID
+	i.storedParts = len(r.Parts)
 	i.Absence = ""
 
 	switch {
@@ -32,11 +33,7 @@ func (i *Item) setStored(r worker.Record) {
 		i.Absence = missingBody(r)
 		i.NoBody = i.Absence
 	case i.Verdict.Kind == Conflict && !holdsBody(r):
-		i.NoBody = "The stored content was edited or is stored in another form. " + missingBody(r)
-	}
-
-	if i.Verdict.Kind == Conflict && i.Verdict.variant == ordinary && i.NoBody != "" {
-		i.Verdict.variant = unshown
+		i.NoBody = missingBody(r)
 	}
 }
 
@@ -75,14 +72,6 @@ func (i Item) DeveloperHint() string {
 
 // Committed reports whether anything is committed under the item's key.
 func (i Item) Committed() bool { return i.Stored != nil || i.NoBody != "" || i.Verdict.Outcome != nil }
-
-// StoredName returns what [Item.Stored] is.
-func (i Item) StoredName() string {
-	if i.StoredBody {
-		return "stored body"
-	}
-	return "stored content"
-}
 
 // StoredText formats [Item.Stored] for display, in at most limit characters.
 func (i Item) StoredText(limit int) string {

@@ -101,6 +101,10 @@ const (
 	otherAbandoned
 	// unshown is a Conflict with content that is not kept.
 	unshown
+	// indirect is a Conflict that can only be compared with something other than the first body.
+	indirect
+	// sameBody is a Conflict in the message's type or partition alone.
+	sameBody
 	// reformatted is a Conflict between equal JSON values that are compared byte by byte.
 	reformatted
 	// closed is AlreadyApplied where an operator, not the handler, has committed the key.
@@ -111,17 +115,24 @@ const (
 	formerKey
 )
 
-func conflictVariant(stored worker.Record, differences []fingerprint.Difference) variant {
+func conflictVariant(stored worker.Record, r worker.Result) variant {
 	switch {
 	case stored.Claim != nil:
 		return otherClaimed
 	case source.Abandoned(stored):
 		return otherAbandoned
-	case len(differences) == 0:
-		return unshown
+	case stored.Fingerprint != nil && stored.Fingerprint.Hash == r.ArrivedHash:
+		return sameBody
+	case len(r.Differences) > 0:
+		return ordinary
+	case stored.Body != nil || stored.Content != nil:
+		return indirect
 	}
-	return ordinary
+	return unshown
 }
+
+// SameBody reports whether the verdict is a conflict in the message's type or partition alone.
+func (v Verdict) SameBody() bool { return v.variant == sameBody }
 
 // verdictOf computes a message's verdict from a preview by the worker's pipeline. It is a pure
 // function.
@@ -169,7 +180,7 @@ func decide(l *queue.Message, r worker.Result, s source.Settings, now time.Time)
 		v.Outcome = e.Outcome
 		v.Resumable = v.Kind == ClaimExpired && !e.InDoubt()
 		if v.Kind == Conflict {
-			v.variant = conflictVariant(*e, r.Differences)
+			v.variant = conflictVariant(*e, r)
 		}
 		if v.Kind == InProgress && e.SequenceNumber == l.Sequence {
 			v.variant = ownClaim

@@ -231,6 +231,7 @@ func TestConflict_WithoutBodiesNamesTheSetting(t *testing.T) {
 	shown := f.ok("deadletter", "show", "2")
 	require.Contains(t, shown, want)
 	require.NotContains(t, shown, "deadletter diff")
+	require.NotRegexp(t, `[0-9a-f]{64}`, shown)
 	require.Contains(t, f.run(4, "deadletter", "diff", "2"), want)
 	require.Contains(t, f.serve().get("/messages/2"), want)
 	require.Contains(t, f.DeadLetters()[0].Description, "WORKER_KEEP_BODIES")

@@ -70,8 +70,8 @@ call, as by a refund, run claims close.`,
 	journal.Resolve: {
 		short: "Record whether the external call of an interrupted attempt succeeded",
 		long: `Look for the call in the other system first; show gives its step, time and partition. Finding
-nothing is no proof that it had no effect. Give the --attempt that show prints, or the finding also
-applies to an attempt that was made after your check.
+nothing is no proof that it had no effect. Give the --attempt that show prints. Without it, the
+finding is refused if another attempt may have made the call after your check.
 
 --as not-done releases the claim, so the message can be reprocessed. --as done records --outcome as
 the call's result and removes the dead letter. A handler that uses worker.Once then continues and

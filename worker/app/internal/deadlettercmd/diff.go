@@ -2,6 +2,7 @@ package deadlettercmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -19,9 +20,10 @@ func newDiff(h Host) *cobra.Command {
 		Use:   "diff SEQUENCE",
 		Short: "Compare a dead letter with the stored content, path by path",
 		Args:  cobra.ExactArgs(1),
-		Long: `Compare a dead letter with the stored content, using the stored fingerprint settings.
-With WORKER_KEEP_BODIES=true, it is compared with the first message's body. If that is not kept,
-the recorded outcome is shown.
+		Long: `Compare a dead letter with the first message's body, using the stored fingerprint settings.
+That needs WORKER_KEEP_BODIES=true, or a handler that stores the body unchanged. Otherwise the
+message is compared with the handler's document, which includes the handler's own members. If there
+is none, the recorded outcome is shown.
 
 Exit codes: 0 equal, 3 different, 4 nothing is stored or the two cannot be compared.`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -36,69 +38,79 @@ Exit codes: 0 equal, 3 different, 4 nothing is stored or the two cannot be compa
 }
 
 func (r *Session) diff(h Host, item review.Item, output string) error {
-	if output != "json" && item.Verdict.Kind == review.Conflict {
-		writeFirstMessage(h.Stdout, item)
-	}
+	comparison := item.Comparison()
+	conflict := item.Verdict.Kind == review.Conflict
 
-	stored := item.StoredName()
-	switch {
-	case item.Verdict.Kind == review.Undecided:
-		return fmt.Errorf("%s", item.Verdict.Meaning())
-	case item.Stored == nil || item.Content == nil:
-		why := item.Verdict.Meaning()
-		if !strings.Contains(strings.ToLower(why), strings.ToLower(strings.TrimSuffix(item.Absence, "."))) {
-			why += " " + item.Absence
+	if err := checkComparable(item, comparison); err != nil {
+		if conflict && output != "json" {
+			writeFirstMessage(h.Stdout, item)
 		}
-		why = strings.TrimSpace(why + " " + item.DeveloperHint())
-		return cli.WithCode(cli.ExitAbsent, fmt.Errorf("there is nothing to compare with: %s", textfmt.Visible(why)))
-	case item.Incomparable() != "":
-		return cli.WithCode(cli.ExitAbsent,
-			fmt.Errorf("the two cannot be compared: %s", textfmt.Visible(item.Incomparable())))
+		return err
 	}
 
-	changes := append([]review.Change{}, item.Changes()...)
-	switch {
-	case output == "json":
-		if err := cli.WriteJSON(h.Stdout, changes); err != nil {
-			return err
+	var err error
+	if output == "json" {
+		writeNote(h.Stderr, comparison.Note)
+		err = cli.WriteJSON(h.Stdout, append([]review.Change{}, comparison.Changes...))
+	} else {
+		if conflict {
+			fmt.Fprintln(h.Stdout, textfmt.Visible(item.Verdict.Meaning()))
+			writeNote(h.Stdout, comparison.Note)
+			writeFirstMessage(h.Stdout, item)
 		}
-	case len(changes) == 0:
-		fmt.Fprintf(h.Stdout, "The message and the %s are the same.\n", stored)
-	default:
-		writeChanges(h.Stdout, changes)
+		writeChanges(h.Stdout, comparison.Changes)
 	}
 
-	if len(changes) > 0 {
-		return cli.WithCode(cli.ExitDifferent,
-			fmt.Errorf("they differ at %d path(s); - is the %s, + is this message", len(changes), stored))
+	switch {
+	case err != nil:
+		return err
+	case item.Verdict.SameBody():
+		return cli.WithCode(cli.ExitDifferent, errors.New("they differ in their type or partition, not in their body"))
+	case len(comparison.Changes) > 0:
+		return cli.WithCode(cli.ExitDifferent, fmt.Errorf("they differ at %d path(s); - is the %s, + is this message",
+			len(comparison.Changes), comparison.With))
+	case output != "json":
+		fmt.Fprintf(h.Stdout, "The message and the %s are the same.\n", comparison.With)
 	}
 
 	return nil
 }
 
+// checkComparable returns why the message cannot be compared with anything, or nil.
+func checkComparable(item review.Item, comparison review.Comparison) error {
+	why := item.Verdict.Meaning()
+
+	switch {
+	case item.Verdict.Kind == review.Undecided:
+		return errors.New(why)
+	case item.Stored == nil || item.Content == nil:
+		absence := cmp.Or(comparison.Note, item.Absence)
+		if !strings.Contains(strings.ToLower(why), strings.ToLower(strings.TrimSuffix(absence, "."))) {
+			why += " " + absence
+		}
+		return cli.WithCode(cli.ExitAbsent, fmt.Errorf("there is nothing to compare with: %s", textfmt.Visible(why)))
+	case item.Incomparable() != "":
+		return cli.WithCode(cli.ExitAbsent,
+			fmt.Errorf("the two cannot be compared: %s", textfmt.Visible(item.Incomparable())))
+	}
+	return nil
+}
+
+func writeNote(out io.Writer, note string) {
+	if note != "" {
+		fmt.Fprintf(out, "Note: %s\n", textfmt.Visible(note))
+	}
+}
+
 // writeFirstMessage prints what explains a conflict besides the difference.
 func writeFirstMessage(out io.Writer, item review.Item) {
-	rows := sessionRows(item)
-	if item.NoBody != "" {
-		rows = append(rows,
-			[2]string{"committed", cli.FormatTime(item.Verdict.CommittedAt)},
-			[2]string{"recorded outcome", cmp.Or(string(item.Verdict.Outcome), "none")})
-	}
-	if item.Stored != nil {
-		rows = append(rows, [2]string{"note", noBody(item)})
-	}
-
-	cli.WriteFields(out, rows)
-}
-
-// noBody explains why the first message's body is missing, and how to keep the next.
-func noBody(item review.Item) string {
-	return strings.TrimSpace(item.NoBody + " " + item.DeveloperHint())
-}
-
-func sessionRows(item review.Item) (rows [][2]string) {
+	var rows [][2]string
 	for _, f := range item.Sessions() {
 		rows = append(rows, [2]string{strings.ToLower(f.Name), f.Value})
 	}
-	return rows
+	if item.NoBody != "" {
+		rows = append(rows, [2]string{"recorded outcome", string(item.Verdict.Outcome)})
+	}
+
+	cli.WriteFields(out, rows)
 }

@@ -135,7 +135,7 @@ func (l *lister) table(ctx context.Context) error {
 			notes = append(notes, n.Kind)
 		}
 		line(m.Sequence, item.Verdict.State(), cli.Cell(m.Reason(), 26), cli.CompactAge(m.EnqueuedAt, l.now),
-			cli.Cell(source.ReadableMessageID(id), 38), cli.Cell(m.Subject(), 20), cli.Join(notes, ", "))
+			cli.Cell(source.ReadableMessageID(id), 38), cli.Cell(item.Subject(), 60), cli.Join(notes, ", "))
 		return nil
 	})
 	if err != nil {

@@ -87,7 +87,7 @@ func (r *Session) describeFull(item review.Item, others []int64) messageJSON {
 	out := r.describe(item)
 	out.Differences = item.Changes()
 	out.StoredSession = item.StoredSession
-	out.NoBody = noBody(item)
+	out.NoBody = strings.TrimSpace(item.NoBody + " " + item.DeveloperHint())
 	if json.Valid(item.Stored) && utf8.Valid(item.Stored) {
 		out.Stored = item.Stored
 	} else {
@@ -99,11 +99,7 @@ func (r *Session) describeFull(item review.Item, others []int64) messageJSON {
 		out.Properties[name] = queue.Value(v)
 	}
 
-	for _, f := range item.DeadLetter.Facts(r.Settings().Queue) {
-		out.Facts = append(out.Facts, factJSON{f.Name, f.Value})
-	}
-
-	for _, f := range item.Diagnostics() {
+	for _, f := range slices.Concat(item.DeadLetter.Facts(r.Settings().Queue), item.Diagnostics(), hashFacts(item)) {
 		out.Facts = append(out.Facts, factJSON{f.Name, f.Value})
 	}
 
@@ -121,6 +117,26 @@ func (r *Session) describeFull(item review.Item, others []int64) messageJSON {
 	return out
 }
 
+// hashFacts returns what only the JSON output says about the comparison, unless the dead letter's
+// description has said it.
+func hashFacts(item review.Item) (facts []queue.Fact) {
+	v, description := item.Verdict, item.DeadLetter.Description()
+	add := func(name, value string) {
+		if !strings.Contains(description, value) {
+			facts = append(facts, queue.Fact{Name: name, Value: value})
+		}
+	}
+
+	add("Stored hash", v.StoredHash)
+	if v.ArrivedHash != v.StoredHash {
+		add("Message hash", v.ArrivedHash)
+	}
+	if v.Kind == review.Conflict && !strings.Contains(description, "WORKER_KEEP_BODIES") {
+		add("Hint", item.DeveloperHint())
+	}
+	return facts
+}
+
 func (r *Session) offers(item review.Item, others []int64) []review.Offer {
 	offers := review.Offers(item.DeadLetter, item.Verdict, r.Settings(), review.Choice{}, time.Now())
 	for i, o := range offers {
@@ -135,9 +151,9 @@ func (r *Session) show(out io.Writer, item review.Item, others []int64, limit in
 	var b strings.Builder
 	r.showVerdict(&b, item, others)
 
-	if changes := item.Differences(); len(changes) > 0 {
-		fmt.Fprintf(&b, "\nStored (-) and this message (+)\n")
-		writeChanges(&b, changes)
+	if comparison := item.Comparison(); len(comparison.Changes) > 0 {
+		fmt.Fprintf(&b, "\nThe %s (-) and this message (+)\n", comparison.With)
+		writeChanges(&b, comparison.Changes)
 	}
 
 	showBody(&b, item, limit)
@@ -157,15 +173,13 @@ func (r *Session) showVerdict(out io.Writer, item review.Item, others []int64) {
 	for _, n := range review.Notices(l, r.Settings(), time.Now()) {
 		notes = append(notes, n.Text)
 	}
-	if v.Kind == review.Conflict && item.NoBody != "" {
-		notes = append(notes, item.NoBody)
-	}
+	notes = append(notes, item.Comparison().Note)
 	if len(others) > 0 {
 		notes = append(notes, fmt.Sprintf(
 			"%d other dead letter(s) have this key and different content, starting with %d.", len(others), others[0]))
 	}
 	for _, note := range notes {
-		fmt.Fprintf(out, "Note: %s\n", textfmt.Visible(note))
+		writeNote(out, note)
 	}
 
 	var rows [][2]string
@@ -266,7 +280,7 @@ func showBody(out io.Writer, item review.Item, limit int) {
 	}
 }
 
-// showOffers prints each action with its command line. A diff needs a stored body.
+// showOffers prints each action with its command line. A diff needs a difference to show.
 func (r *Session) showOffers(out io.Writer, item review.Item, offers []review.Offer) {
 	sequence := item.DeadLetter.Sequence
 	fmt.Fprintf(out, "\nActions\n")
@@ -278,7 +292,7 @@ func (r *Session) showOffers(out io.Writer, item review.Item, offers []review.Of
 		fmt.Fprintln(out, "  wait, then check again:")
 		command("show", "")
 	case journal.Compare:
-		if item.Stored == nil {
+		if len(item.Comparison().Changes) == 0 || item.Incomparable() != "" {
 			break
 		}
 

@@ -14,18 +14,18 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// A commit is one create, and a read if that create conflicts:
+// A commit is one create, and a read if the document exists already:
 //
 //  1. The create. [Store.write] sends one CreateItem, or one transactional batch for an order with
-//     lines. The first document holds the inbox record, and its id is derived from the message's
-//     key.
+//     lines. The first document's id is derived from the message's key. By default the inbox
+//     record is embedded in that document, as its member "request".
 //  2. The 409. If that id exists, Cosmos DB stores nothing and responds with 409 Conflict, which
-//     leads to [commitCall.handleConflict].
+//     leads to [commitCall.handleAlreadyExists].
 //  3. The read. [commitCall.readExisting] reads the inbox record that is in the way. The store does
 //     not compare it with the message: [worker.Judge] does.
 //
 // Suppose that worker A creates an order and crashes before it completes the message. Worker B
-// receives the message again and derives the same id. Its create can only conflict, and it finds
+// receives the message again and derives the same id. Its create can only get 409, and it finds
 // A's record, which was stored in the same write as the order.
 //
 // A plain order, whose handler reads nothing and only returns new documents, needs nothing else.
@@ -35,8 +35,8 @@ import (
 //   - Validated reads, if the handler has read documents (readset.go).
 //   - Fences, if a document that it reads or changes expires (fence.go).
 //   - Versions, if it has called SetVersion (version.go).
-//   - Embedded records, if a change concerns a document or key that a create may have used
-//     (record_keep.go, record_mixed.go).
+//   - Preserving embedded records, if a change concerns a document or key that a create may have
+//     used (record_keep.go, record_mixed.go).
 //   - Receipts, for a change in a container that is partitioned on /id (receipt.go).
 //   - Claims, if the message is claimed before its handler runs (claim.go).
 //   - The outbox, if the handler sends messages. It is one more create in the batch (outbox.go).
@@ -64,8 +64,8 @@ type commitCall struct {
 	plan plan
 	// last is the result of the plan's latest write. It is zero until the plan has been sent.
 	last writeResult
-	// conflicts counts the writes that have failed with 409.
-	conflicts int
+	// existsCount counts the writes that have failed with 409.
+	existsCount int
 
 	// The other fields serve optional features, and stay zero for a plain order.
 
@@ -106,8 +106,8 @@ func (cc *commitCall) tryWrite(ctx context.Context) (*worker.Outcome, error) {
 	}
 
 	// The 409.
-	if cc.last.createConflicted() {
-		return cc.handleConflict(ctx)
+	if cc.last.alreadyExists() {
+		return cc.handleAlreadyExists(ctx)
 	}
 	return cc.handleFailure(ctx)
 }
@@ -143,9 +143,9 @@ func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult
 	return w
 }
 
-// handleConflict handles the 409 of a create: one of the message's documents exists.
-func (cc *commitCall) handleConflict(ctx context.Context) (*worker.Outcome, error) {
-	cc.conflicts++
+// handleAlreadyExists handles the 409 of a create: one of the message's documents exists.
+func (cc *commitCall) handleAlreadyExists(ctx context.Context) (*worker.Outcome, error) {
+	cc.existsCount++
 
 	existing, unconfirmed, err := cc.readExisting(ctx)
 	if err != nil {
@@ -156,23 +156,23 @@ func (cc *commitCall) handleConflict(ctx context.Context) (*worker.Outcome, erro
 	if o, err := cc.handleExisting(ctx, existing); o != nil || err != nil || cc.planIsUnsent() {
 		return o, err
 	}
-	return cc.handleUnexplainedConflict(ctx, unconfirmed)
+	return cc.handleExistsWithoutRecord(ctx, unconfirmed)
 }
 
-// readExisting reads the inbox record with which the last write has conflicted, or returns nil if
+// readExisting reads the inbox record that was in the way of the last write, or returns nil if
 // it finds none. unconfirmed is true if a replica lacks a document, and the primary could not
 // confirm that it is absent.
 func (cc *commitCall) readExisting(ctx context.Context) (r *worker.Record, unconfirmed bool, err error) {
 	ids := cc.plan.recordIDs() // for a plain order, only the id of its first document
 	if i := cc.last.index; i < cc.plan.records {
-		// Read the conflicting document first. If it has expired, another may carry the record.
+		// Read the document that got the 409 first. If it has expired, another may have the record.
 		ids = slices.Concat(ids[i:], ids[:i])
 	}
 
 	r, err = cc.lookup().record(ctx, ids)
 
-	// Embedded records: a document without a record may be the work of a change with the same key,
-	// whose record is elsewhere.
+	// Preserving embedded records: a document without a record may be the work of a change with the
+	// same key, whose record is elsewhere.
 	if r != nil && r.Attempt == "" && cc.embedsRecord() {
 		implied, err := cc.impliedRecord(ctx)
 		return cmp.Or(implied, r), false, err
@@ -326,9 +326,9 @@ type writeResult struct {
 	outOfTime bool
 }
 
-// createConflicted reports whether the write failed with 409 on one of the message's own documents.
+// alreadyExists reports whether the write failed with 409 on one of the message's own documents.
 // The 409 of a change, such as an Insert, is a failed precondition instead.
-func (w writeResult) createConflicted() bool { return w.class == exists && !w.failedOnChange() }
+func (w writeResult) alreadyExists() bool { return w.class == exists && !w.failedOnChange() }
 
 // failedOnChange reports whether the batch failed on a change's precondition.
 func (w writeResult) failedOnChange() bool {

@@ -9,16 +9,16 @@ import (
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
-// maxConflicts limits the creates that conflict with a document that cannot be found.
-const maxConflicts = 2
+// maxExistsCount limits the creates that conflict with a document that cannot be found.
+const maxExistsCount = 2
 
 // failedOperation returns the operation on which the last write failed.
 func (cc *commitCall) failedOperation() planned { return cc.plan.operations[cc.last.index] }
 
-// handleUnexplainedConflict handles a 409 that no inbox record accounts for. Either a later
+// handleExistsWithoutRecord handles a 409 that no inbox record accounts for. Either a later
 // document of the batch exists without the first, or the conflicting document has just expired, or
 // the 409 is about a unique key. unconfirmed is as for [commitCall.readExisting].
-func (cc *commitCall) handleUnexplainedConflict(ctx context.Context, unconfirmed bool) (*worker.Outcome, error) {
+func (cc *commitCall) handleExistsWithoutRecord(ctx context.Context, unconfirmed bool) (*worker.Outcome, error) {
 	if failedOnPart := cc.last.index >= cc.plan.records; failedOnPart && !unconfirmed {
 		// A unique key can fail a document whose id is free, so confirm that the part exists.
 		found, err := cc.lookup().get(ctx, cc.failedOperation().ID)
@@ -31,7 +31,7 @@ func (cc *commitCall) handleUnexplainedConflict(ctx context.Context, unconfirmed
 		}
 	}
 
-	if cc.conflicts < maxConflicts {
+	if cc.existsCount < maxExistsCount {
 		return nil, nil
 	}
 
@@ -169,8 +169,8 @@ func (cc *commitCall) violatesUniqueKey(ctx context.Context) (bool, error) {
 		}
 
 		// The document may have been deleted since the conflict, so the insert is tried again.
-		cc.conflicts++
-		if cc.conflicts < maxConflicts {
+		cc.existsCount++
+		if cc.existsCount < maxExistsCount {
 			return true, nil
 		}
 	}

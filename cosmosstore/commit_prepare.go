@@ -23,8 +23,8 @@ func (cc *commitCall) makePlan(ctx context.Context) (err error) {
 		err = cc.planTombstone()
 	}
 
-	// Embedded records: a change must keep a create's record, and collide with a create that has
-	// the same key.
+	// Preserving embedded records: a change must keep a create's record, and collide with a create
+	// that has the same key.
 	if err == nil {
 		err = cc.planOverwrittenRecord()
 	}
@@ -72,8 +72,8 @@ func (cc *commitCall) prepareOptionalFeatures(ctx context.Context) (*worker.Outc
 		return nil, err
 	}
 
-	// Embedded records: a commit with changes or reads looks for a record that its write would miss
-	// or overwrite.
+	// Preserving embedded records: a commit with changes or reads looks for a record that its write
+	// would miss or overwrite.
 	if r, err := cc.findOtherRecord(ctx); r != nil || err != nil {
 		return &worker.Outcome{Existing: r}, err
 	}

@@ -125,12 +125,15 @@ func (l layout) compose(c worker.Commit, state string, now time.Time) (plan, err
 		if err != nil {
 			return plan{}, err
 		}
-		request := requestOf(c, d.Name, now)
+
+		// Each document has a member "request" for the worker's own data. In the first document,
+		// that member is also the inbox record.
+		member := requestOf(c, d.Name, now)
 		if i == 0 {
-			request.addRecord(c, state)
+			member.addRecord(c, state)
 			p.records++
 		}
-		p.operations = append(p.operations, l.create(c, d, request, exact))
+		p.operations = append(p.operations, l.create(c, d, member, exact))
 	}
 
 	if len(c.Messages) > 0 {

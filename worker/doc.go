@@ -84,11 +84,18 @@
 //
 //   - The key identifies a message for deduplication. By default it is the MessageId.
 //   - The inbox record is the stored proof that a key was committed. It holds a hash of the
-//     content.
+//     content. In Cosmos DB it is by default the member "request" of the message's first document.
+//   - A duplicate has a committed key and equal content. A conflict has that key and other content.
 //   - A delivery is one receipt of a message, under one lock. Service Bus dead-letters a message
 //     that has used up its deliveries, so the worker retries within a delivery where it can.
-//   - A run is one call of the handler. A pass is one attempt to commit a message, which may take
-//     several runs.
+//   - A run is one call of the handler. A pass takes a message as far towards its commit as it
+//     gets without a wait for a retry, and may have several runs.
+//   - The attempt ID is a random value that a run stores in its inbox record. By it, the run
+//     recognises its own write after a lost response.
+//   - A claim is an inbox record that is stored as in progress, before an external call. Its lease
+//     is the time for which it holds. It is unrelated to the Service Bus lock.
+//   - The manifest is the stored copy of the settings that say where a key's inbox record is.
+//   - A turn is a message's exclusive use of a partition's documents within one process.
 //   - A slot is one unit of [Config.Concurrency].
 //
 // # Concurrency

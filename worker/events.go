@@ -63,10 +63,10 @@ const (
 	// EventFinished: the last event of a delivery. Duration, Calls and Charge are set.
 	EventFinished EventKind = "finished"
 
-	// A [Committer] emits one of these for each request, with Duration, Calls and Charge. A rejected
-	// request was declined for its credentials, its content or the stored data; a failed one met a
-	// fault or an outage. An HTTP request that outlasts its timeout has two: a failure for the
-	// response, and a later one without Status for the result.
+	// A [Committer] emits one of these for each request, with Duration, Calls and Charge. A
+	// rejected request was declined for its credentials, its content or the stored data; a failed
+	// one met a fault or an outage. An HTTP request that outlasts its timeout has two: a failure
+	// for the response, and a later one without Status for the result.
 	EventRequestCommitted EventKind = "request_committed"
 	EventRequestRepeated  EventKind = "request_repeated"
 	EventRequestIgnored   EventKind = "request_ignored"
@@ -131,8 +131,8 @@ type Event struct {
 	Kind EventKind
 	At   time.Time
 
-	// MessageID, SequenceNumber and DeliveryCount are the message's broker properties. An ID that is
-	// not a string is spelled as in [Message], such as ulong(42).
+	// MessageID, SequenceNumber and DeliveryCount are the message's broker properties. An ID that
+	// is not a string is spelled as in [Message], such as ulong(42).
 	MessageID      string
 	SequenceNumber int64
 	DeliveryCount  uint32
@@ -153,7 +153,7 @@ type Event struct {
 	Err    error
 	// Stack is a panic's stack trace. It contains no message data.
 	Stack string
-	// Run counts conflicts on one key.
+	// Run is the number of recent conflicts on one key. It is unrelated to handler runs.
 	Run int
 
 	// Duration is the processing time, including waits, or the length of an incident.

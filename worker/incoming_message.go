@@ -18,8 +18,8 @@ type incomingMessage struct {
 	pipeline *Pipeline
 	message  Message
 	commit   Commit
-	// request is true if the message stands for a [Request].
-	request bool
+	// isRequest is true if the message stands for a [Request], and did not come from a queue.
+	isRequest bool
 	// sent is the body of an HTTP request as its client sent it, and otherwise zero.
 	sent sentBody
 
@@ -30,12 +30,12 @@ type incomingMessage struct {
 
 // newIncomingMessage returns m at its location under the current settings. Its commit has no
 // effects yet.
-func newIncomingMessage(p *Pipeline, m *Message, request bool) incomingMessage {
+func newIncomingMessage(p *Pipeline, m *Message, isRequest bool) incomingMessage {
 	return incomingMessage{
-		pipeline: p,
-		message:  *m,
-		request:  request,
-		sent:     sentBodyOf(m, p.config.Admission.Content),
+		pipeline:  p,
+		message:   *m,
+		isRequest: isRequest,
+		sent:      sentBodyOf(m, p.config.Admission.Content),
 		commit: Commit{
 			Key:             m.Key,
 			DocumentID:      m.DocumentID,
@@ -45,10 +45,10 @@ func newIncomingMessage(p *Pipeline, m *Message, request bool) incomingMessage {
 			SequenceNumber:  m.SequenceNumber,
 			EnqueuedAt:      m.EnqueuedAt,
 			SessionID:       textfmt.Clip(m.SessionID, maxStoredSession),
-			Lineage:         originOf(m, request),
+			Lineage:         originOf(m, isRequest),
 			Partition:       m.Partition,
 			Body:            m.Body,
-			Request:         request,
+			Request:         isRequest,
 			Program:         p.config.Program,
 			ProgramVersion:  p.config.Version,
 			EmbeddedRecords: p.manifest.view.Load().embeddedRecords,
@@ -156,12 +156,12 @@ func (a *incomingMessage) judge(o Outcome) *result {
 			return &result{cause: CauseCommitted, outcome: o, judgement: j}
 		}
 	}
-	return a.judgeUnwritten(o)
+	return a.judgeExisting(o)
 }
 
-// judgeUnwritten is [incomingMessage.judge] for a response that has found a record, as after a 409,
+// judgeExisting is [incomingMessage.judge] for a response that has found a record, as after a 409,
 // or has written nothing.
-func (a *incomingMessage) judgeUnwritten(o Outcome) *result {
+func (a *incomingMessage) judgeExisting(o Outcome) *result {
 	p, existing := a.pipeline, o.Existing
 
 	// The routers may have changed since the record was stored, so the types are made comparable.
@@ -211,7 +211,7 @@ func (a *incomingMessage) judgeUnwritten(o Outcome) *result {
 		Judgement:   r.judgement,
 		ArrivedHash: r.arrivedHash,
 		Differences: r.differences,
-	}, a.request)
+	}, a.isRequest)
 
 	switch r.judgement {
 	case Conflict:

@@ -126,7 +126,7 @@ func (p *Pipeline) claimsOn() bool { return p.config.Claim.Lease > 0 }
 
 // Process admits a message, runs the handler, commits its effects and sends its outgoing messages.
 // It settles nothing. A message that is processed twice is committed once and then judged a
-// duplicate.
+// duplicate. It is for tools: a [Worker] takes the same steps, but does not call it.
 func (p *Pipeline) Process(ctx context.Context, m *azservicebus.ReceivedMessage) Result {
 	t, res := p.beginVerified(ctx, m)
 	if res != nil {

@@ -26,7 +26,7 @@ type Result struct {
 	ArrivedHash string
 	// Differences lists up to 20 paths at which conflicting contents differ, without values.
 	Differences []fingerprint.Difference
-	// HandlerRuns counts the handler calls, including reruns after a conflict.
+	// HandlerRuns counts the handler calls, including reruns after a document has changed.
 	HandlerRuns int
 	// RetryAfter is the delay that the handler or the store requested.
 	RetryAfter time.Duration
@@ -54,7 +54,8 @@ const (
 	CauseRefused Cause = Cause(policy.CauseRefused)
 	// CauseRejected: the handler rejected the message.
 	CauseRejected Cause = Cause(policy.CauseRejected)
-	// CauseConflict: the stored record does not match this message.
+	// CauseConflict: what is stored under the key does not match this message. Other content is one
+	// such case, and the [Judgement] says which it is.
 	CauseConflict Cause = Cause(policy.CauseConflict)
 	// CauseUnstorable: the store can never hold the message.
 	CauseUnstorable Cause = Cause(policy.CauseUnstorable)

@@ -292,8 +292,8 @@ func (u *run) footprint(res *result, home string) *turns.Footprint[Read] {
 	return f
 }
 
-// commitCall returns the call that commits the run's effects.
-func (u *run) commitCall() func(context.Context, Commit) (Outcome, error) {
+// commitFunc returns the call that commits the run's effects.
+func (u *run) commitFunc() func(context.Context, Commit) (Outcome, error) {
 	if u.txState.Used {
 		return u.tx.Commit
 	}

@@ -48,8 +48,8 @@ type Store interface {
 type Commit struct {
 	Key        identity.Key
 	DocumentID string
-	// Attempt identifies the run and its claim. It stays the same when an ambiguous write is
-	// repeated, so the run can recognise its own record.
+	// Attempt is the attempt ID: a random value that identifies the run and its claim. It stays the
+	// same when a write that got no response is repeated, so the run can recognise its own record.
 	Attempt        string
 	Fingerprint    fingerprint.Fingerprint
 	MessageID      string

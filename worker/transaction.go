@@ -32,11 +32,13 @@ import (
 //
 // Everything else is a detour, and is marked as one. A detour does nothing unless the condition in
 // its comment holds, and none holds for a new order under the default settings while the store is
-// healthy. The other files transaction_*.go implement the detours, and each opens with the race
-// that it handles.
+// healthy. Every message also passes through transaction_run.go, which calls the handler,
+// transaction_gate.go and transaction_state.go. The remaining files transaction_*.go implement the
+// detours, and each opens with the race that it handles. The package comment defines the terms.
 
-// A transaction takes one message from admission to its commit, over one or more passes. It belongs
-// to one goroutine.
+// A transaction takes one message from admission to its commit, over one or more passes. It is only
+// state in memory: the store's own transaction is the single write of step 3. It belongs to one
+// goroutine.
 //
 // A method that returns a [result] ends the pass with it, or returns nil to let the pass go on. A
 // method that is also given a result returns that one, or another that overrides it.
@@ -60,7 +62,7 @@ type transaction struct {
 	// These change only in transaction_state.go.
 	stage stage
 	run   *run   // the latest run, or nil
-	lease *lease // the claim that is or may be held, or nil
+	lease *lease // the hold on a claim that is or may be stored, or nil
 	// formerAttempts are the IDs of discarded attempts, whose writes may have landed late.
 	formerAttempts []string
 
@@ -108,10 +110,10 @@ func (t *transaction) admit(m *azservicebus.ReceivedMessage, h Handler) {
 	declared := inspect(h, message)
 	t.setRoute(declared.path)
 	t.need.callsNothing = declared.unclaimed
-	t.need.unqueued = t.request
+	t.need.unqueued = t.isRequest
 }
 
-// pass makes one attempt to commit the message, and leaves the result in t.result. It continues at
+// pass tries to commit the message, and leaves the result in t.result. It continues at
 // the [stage] that the previous pass has left. g says when a run or a store call may begin.
 func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 	t.drain = g.Drain()
@@ -141,7 +143,7 @@ func (t *transaction) pass(ctx context.Context, g consumer.Gate) {
 	}
 
 	// Settle. The pass only hands its result over, through [job.Status]. In package consumer,
-	// delivery.attempt asks policy.Config.Next for a settlement or another pass, and
+	// delivery.passUntilDecided asks policy.Config.Next for a settlement or another pass, and
 	// delivery.settle completes, dead-letters, abandons or defers the message.
 	t.result = *res
 }
@@ -321,14 +323,15 @@ func (t *transaction) writeAndJudge(ctx context.Context) *result {
 	}
 
 	p, lease, key := t.pipeline, t.lease, t.recordKey()
-	c, commit := t.commitToWrite(), t.run.commitCall()
+	c := t.commitToWrite()
+	storeCommit := t.run.commitFunc() // Store.Commit, unless the handler has run SQL
 
 	p.lateWrites.begin(key)
 	outcome, err := callStore(ctx, p.calls, func(ctx context.Context) (Outcome, error) {
 		if lease != nil { // Detour, claims: the commit replaces the claim.
-			return lease.complete(ctx, c, commit)
+			return lease.complete(ctx, c, storeCommit)
 		}
-		return commit(ctx, c)
+		return storeCommit(ctx, c)
 	})
 	p.lateWrites.end(key, outcome, err)
 

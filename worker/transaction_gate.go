@@ -66,7 +66,7 @@ func (t *transaction) unlessOverridden(
 // awaitPace waits for a token from the pacer, which slows the worker after a 429. A [Request] does
 // not wait here, and neither does a message that holds a claim.
 func (t *transaction) awaitPace(ctx context.Context, g consumer.Gate) *result {
-	if t.request || t.mayHoldClaim() {
+	if t.isRequest || t.mayHoldClaim() {
 		return nil
 	}
 	return awaitToken(ctx, g, pace.From(ctx).Start(t.commit.Partition))

@@ -92,7 +92,7 @@ func (t *transaction) awaitLateWrites(ctx context.Context, g consumer.Gate, res 
 // key: it is rejected, ignored or unstorable, its effects are invalid, or it has failed on its last
 // delivery.
 func (t *transaction) givesUp(res *result) bool {
-	failsRequest := t.request && finalFailure(res, t.pipeline.txs != nil) != nil
+	failsRequest := t.isRequest && finalFailure(res, t.pipeline.txs != nil) != nil
 	if res.declines() || failsRequest {
 		return true
 	}

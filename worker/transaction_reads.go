@@ -109,7 +109,7 @@ func (t *transaction) confirmReads(ctx context.Context, g consumer.Gate, res *re
 
 	// A handler may also decide by the clock or by another system. That matters for a request,
 	// because its client acts on a final failure although a copy of the request may have committed.
-	failsRequest := t.request && t.lease == nil && t.givesUp(res)
+	failsRequest := t.isRequest && t.lease == nil && t.givesUp(res)
 	if !t.run.observed().stateful && !failsRequest {
 		return res
 	}

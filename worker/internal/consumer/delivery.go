@@ -92,7 +92,7 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 	stopRenewing := keepLocked(ctx, d.lock, &d.c.deliveries, cancel)
 	defer stopRenewing()
 
-	action := d.attempt(ctx)
+	action := d.passUntilDecided(ctx)
 
 	d.job.Release(ctx, action == policy.DeadLetter)
 	if hung := d.job.Status().Hung; hung != nil {
@@ -109,7 +109,7 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 	return action
 }
 
-// attempt alternates pass and decide until the decision is a settlement, and returns that.
+// passUntilDecided alternates pass and decide until decide chooses a settlement, and returns that.
 //
 // It is the outermost retry loop. It repeats a whole pass, with a wait in between. The policy
 // bounds it: by Retry.Attempts if the message fails, and by the hold time if the message waits
@@ -119,7 +119,7 @@ func (d *delivery) processLocked(ctx context.Context) policy.Action {
 // The next loop inwards, in the transaction's pass, repeats runs at once and keeps its slot. It
 // cannot back off instead, because only the consumer knows the lock, the deliveries left and the
 // expiry, and can weigh a wait against abandoning or deferring the message.
-func (d *delivery) attempt(ctx context.Context) policy.Action {
+func (d *delivery) passUntilDecided(ctx context.Context) policy.Action {
 	d.awaitCrashIsolation(ctx) // only if an earlier delivery may have killed the process
 
 	// A message that admission refuses, or whose wait is cut short, goes straight to decide.

@@ -229,7 +229,7 @@ func (d *delivery) acquireSlot(ctx context.Context, stop <-chan struct{}, p flow
 	return nil
 }
 
-// pause frees the slot of d, unless a call that ignored its context still occupies it.
+// releaseSlot frees the slot of d, unless a call that ignored its context still occupies it.
 func (d *delivery) releaseSlot() {
 	if d.job.Status().Hung == nil {
 		d.resources.ReleaseSlot()

@@ -78,7 +78,7 @@ type Config struct {
 type Receiver struct {
 	config  Config
 	batches *batchLimiter
-	start   func([]*azservicebus.ReceivedMessage, *Link) // set by Run before it issues any credit
+	start   func([]*azservicebus.ReceivedMessage, *Link) // the consumer's receive; Run sets it first
 
 	mu      sync.Mutex
 	current *Link // nil once retired; the next call opens another

@@ -16,7 +16,7 @@ func TestLedger_State(t *testing.T) {
 	finish := func(l *Ledger) { l.Finish("charge", paid) }
 	undo := func(l *Ledger) { l.Undo("charge") }
 	reject := func(l *Ledger) { l.MarkUndecodable("charge") }
-	suspect, doubt := (*Ledger).Suspect, (*Ledger).Doubt
+	suspect, doubt := (*Ledger).MayHaveActed, (*Ledger).Doubt
 	pending, done := []Step{{Name: "charge"}}, []Step{{Name: "charge", Result: paid}}
 
 	type calls []func(*Ledger)

@@ -36,6 +36,10 @@ const (
 	// that lists no more than outageListing outboxes.
 	outageSweeps  = 4
 	outageListing = 5000
+	// After a window of which it could send nothing, a relay rests outageRest times as long as the
+	// window took to list, but at most one interval. Otherwise it would list a large backlog as fast
+	// as the store allows, and take the throughput of requests and messages.
+	outageRest = 10
 	// A relay that meets others before it has sent 1/manyRelaysShare of the listed outboxes is one
 	// of many. That matters from costlyListing outboxes on, whose listing costs about 100 request
 	// units.
@@ -93,12 +97,13 @@ func (r outboxRelay) sweep(ctx context.Context) *outboxSweep {
 	s := &outboxSweep{relay: r, began: time.Now(), slots: make(chan struct{}, r.concurrency)}
 	s.sends.SetLimit(sendsPerSlot * r.concurrency)
 
-	// The listing needs no token, because it reads on only as its outboxes are sent. Its 429s must
-	// not slow the replica: it visits every physical partition, so any hot one would cause them.
+	// The listing needs no token, because it reads on only as its outboxes are sent, or after a
+	// rest. Its 429s must not slow the replica: it visits every physical partition, so any hot one
+	// would cause them.
 	listing := pace.Urgent(r.pacer.WithTracker(ctx))
 
 	var window []Unsent
-	size := 0
+	size, windowBegan := 0, time.Now()
 	after := r.outboxes.config.SweepAfter
 	for u, err := range r.scan(listing) {
 		if ctx.Err() != nil {
@@ -119,9 +124,15 @@ func (r outboxRelay) sweep(ctx context.Context) *outboxSweep {
 		}
 
 		if len(window) == windowOutboxes || size >= windowBytes {
+			took, sentBefore := time.Since(windowBegan), s.sent.Load()
 			s.sendWindow(ctx, window)
+
+			if s.outage && s.sent.Load() == sentBefore {
+				backoff.Sleep(ctx, min(outageRest*took, r.outboxes.config.SweepEvery))
+			}
+
 			window = nil
-			size = 0
+			size, windowBegan = 0, time.Now()
 		}
 	}
 	s.sendWindow(ctx, window)

@@ -37,6 +37,7 @@ type throttledFleet struct {
 	next     policy.Transporter
 	endpoint string
 	settings []string
+	padding  int // bytes in each outgoing message
 	stops    []func()
 
 	throughput int
@@ -48,6 +49,8 @@ type throttledFleet struct {
 	throttled  int
 	// charge is the cost of the work itself, without listings and lost races.
 	charge float64
+	// listings is the cost of the relays' queries.
+	listings float64
 }
 
 // throttledAccounts numbers the endpoints, because azcosmos keeps caches for each.
@@ -89,11 +92,13 @@ func (f *throttledFleet) Do(r *http.Request) (*http.Response, error) {
 	defer f.mu.Unlock()
 
 	listing := r.Header.Get("Content-Type") == "application/query+json"
+	charge, _ := strconv.ParseFloat(response.Header.Get("x-ms-request-charge"), 64)
 	switch {
 	case response.StatusCode == http.StatusTooManyRequests:
 		f.throttled++
-	case r.Method == http.MethodGet, !listing && response.StatusCode < http.StatusMultiStatus:
-		charge, _ := strconv.ParseFloat(response.Header.Get("x-ms-request-charge"), 64)
+	case listing:
+		f.listings += charge
+	case r.Method == http.MethodGet, response.StatusCode < http.StatusMultiStatus:
 		f.charge += charge
 	}
 	return response, nil
@@ -112,10 +117,11 @@ func (f *throttledFleet) count(kind worker.EventKind) int {
 	return f.events[kind]
 }
 
-func reserveStock(context.Context, worker.Message) (worker.Effects, error) {
+func (f *throttledFleet) reserveStock(context.Context, worker.Message) (worker.Effects, error) {
+	body := map[string]string{"note": strings.Repeat("x", f.padding)}
 	return worker.Effects{
 		Documents: []worker.Document{{Type: "order", Content: []byte(`{}`)}},
-		Messages:  []worker.Outgoing{worker.JSONMessage("stock", "reserve", map[string]int{"quantity": 1})},
+		Messages:  []worker.Outgoing{worker.JSONMessage("stock", "reserve", body)},
 	}, nil
 }
 
@@ -141,7 +147,7 @@ func (f *throttledFleet) startProgram() {
 		Setup: func(_ context.Context, env *app.Env) (worker.Handler, error) {
 			env.Observe(f)
 			f.serve(env.Committer)
-			return worker.HandlerFunc(reserveStock), nil
+			return worker.HandlerFunc(f.reserveStock), nil
 		},
 	}
 
@@ -341,6 +347,36 @@ func TestThrottledRelay_LeavesRoomForRequests(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestThrottledRelay_ListsLargeOutboxesSeldomDuringOutage(t *testing.T) {
+	simulation.Long(t)
+
+	withThrottledFleet(t, func(f *throttledFleet) {
+		const throughput, outage = 400, 5 * time.Minute
+		f.padding = 20_000
+		f.leaveOutboxes(1000)
+
+		require.NoError(f, f.env.Services.Account.LimitThroughput(throughput))
+		for range 3 {
+			f.startProgram()
+		}
+		time.Sleep(5 * time.Second)
+
+		began := time.Now()
+		f.request(func() bool { return time.Since(began) > outage })
+		f.stop()
+
+		share := f.listings / (throughput * outage.Seconds())
+		f.Logf("the listings took %.2f of the throughput", share)
+		assert.Less(f, share, 0.4)
+		assert.Zero(f, f.count(worker.EventBreakerOpened))
+
+		// A page of 4 MB costs more than a second's throughput, so a request that meets the pages of
+		// several relays can still be refused.
+		const requests = 2 * int(outage/time.Second)
+		assert.Less(f, int(f.refused.Load()), requests/20, "refused requests")
+	})
 }
 
 func TestThrottledRelay_SharesWithIncomingMessages(t *testing.T) {

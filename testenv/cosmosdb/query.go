@@ -100,6 +100,7 @@ func (a *Account) queryDocuments(q *request, c *container, key partitionKey) rep
 		return *rejection
 	}
 
+	q.crossPartition = len(key) == 0
 	w := a.selectReplica(q, c, nil, time.Now())
 	if w.failure != nil {
 		return *w.failure

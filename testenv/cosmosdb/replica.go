@@ -25,6 +25,9 @@ type Lag struct {
 	// Tokens makes the replica also serve reads that have a session token. If it has not reached
 	// the token, it responds with 404/1002 immediately, whereas Azure first waits briefly.
 	Tokens bool
+	// SinglePartition limits the lag to requests with a partition key. Queries across partitions
+	// then happen to reach an up-to-date replica, which Azure does not promise.
+	SinglePartition bool
 }
 
 // SetLag sets the read replica's lag. The zero Lag lets it catch up.
@@ -93,6 +96,8 @@ func (a *Account) laggingView(q *request, c *container, head *version, now time.
 		return view{lsn: head.lsn - 1, now: now, has: func(v *version) bool { return v.lsn < head.lsn }}
 	case q.lagged:
 		return view{lsn: c.lsn - 1, now: now, has: func(v *version) bool { return v.lsn < c.lsn }}
+	case a.lag.SinglePartition && q.crossPartition:
+		return view{}
 	case a.lag.Frozen:
 		at := a.frozenAt
 		return view{lsn: c.lsnWhere(func(m commit) bool { return m.number <= at }), now: now,

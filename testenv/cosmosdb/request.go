@@ -56,6 +56,8 @@ type request struct {
 	rid string
 	// lagged selects a replica that lacks the last write.
 	lagged bool
+	// crossPartition is true for a query without a partition key.
+	crossPartition bool
 	// byToken is true if the caller authenticated with a Microsoft Entra ID token.
 	byToken bool
 }

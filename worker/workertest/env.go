@@ -60,8 +60,9 @@ type Env struct {
 const replicaLag = 20 * time.Millisecond
 
 // Start creates an environment that is closed when the test ends. Duplicate detection is off so
-// that duplicates reach the worker; adjust can change any option. Reads lag slightly behind writes,
-// as in Azure; Services.Account.SetLag changes that.
+// that duplicates reach the worker; adjust can change any option. Reads within a partition lag
+// slightly behind writes, as in Azure. Queries across partitions do not, so that a test can list
+// what it has just committed. Services.Account.SetLag changes both.
 func Start(t TB, adjust ...func(*testenv.Options)) *Env {
 	t.Helper()
 	o := testenv.Options{Adjust: func(q *servicebus.Queue) { q.RequiresDuplicateDetection = false }}
@@ -74,7 +75,7 @@ func Start(t TB, adjust ...func(*testenv.Options)) *Env {
 		t.Fatalf("workertest: %v", err)
 	}
 
-	services.Account.SetLag(cosmosdb.Lag{By: replicaLag})
+	services.Account.SetLag(cosmosdb.Lag{By: replicaLag, SinglePartition: true})
 
 	// azcosmos keeps caches for each endpoint, so no two environments share one.
 	e := &Env{Services: services, t: t, endpoint: "https://" + strings.ToLower(rand.Text()) + ".workertest/"}

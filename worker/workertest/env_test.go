@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/testenv/cosmosdb"
 	"github.com/orderworker/orderworker/testenv/fault"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/worker"
@@ -34,6 +35,25 @@ func TestEnv_InSynctestBubble(t *testing.T) {
 		record, err := env.Store().Find(t.Context(), "", "pay-1")
 		require.NoError(t, err)
 		require.Equal(t, []string{"debit", "credit"}, record.Parts)
+	})
+}
+
+func TestStart_ListsLagOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		env := workertest.Start(t)
+		store := env.Store()
+		require.NoError(t, env.Services.Account.Seed(env.Services.Database, env.Services.Container, `{"id":"a","pk":"p"}`))
+
+		listed, err := store.QueryAll(t.Context(), "true", nil)
+		require.NoError(t, err)
+		require.Len(t, listed.Documents, 1)
+
+		env.Services.Account.SetLag(cosmosdb.Lag{By: time.Second})
+		listed, err = store.QueryAll(t.Context(), "true", nil)
+		require.NoError(t, err)
+		require.Empty(t, listed.Documents, "as in Azure, any replica may serve a list")
 	})
 }
 

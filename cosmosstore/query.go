@@ -35,8 +35,12 @@ const maxReplicaWait = 2 * time.Second
 var queryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: time.Second, Floor: 5 * time.Millisecond}
 
 // Query implements [worker.QueryStore]. It fails if the result exceeds 1,000 documents or 4 MiB. It
-// sees every completed commit, at the cost of one extra request. Below Session consistency, it
-// repeats the query until a current replica serves it.
+// sees every completed commit, at the cost of one extra request.
+//
+// Under Eventual or Consistent Prefix consistency, any replica can serve the query, so Query
+// repeats it until a current one does. Each repeat costs the query's request units again. After two
+// seconds, or if a response has no usable session token, it reports an outage and the message is
+// retried. To avoid the repeats, set the account's default consistency to Session.
 func (s *Store) Query(ctx context.Context, partition, predicate string, args []any) (worker.QueryResult, error) {
 	return s.query(ctx, partition, lookup.partitionScope, predicate, args)
 }

@@ -26,6 +26,25 @@
 // The store sets the isolation level and the durability of each transaction itself, whatever the
 // role's defaults. A handler may use SET LOCAL ROLE, which applies only to its own statements.
 //
+// # Failed statements
+//
+// A handler may swallow an error, so the store decides from the state of the transaction. An error
+// inside a savepoint that was rolled back counts only if the handler returns it. An invalid value
+// (SQLSTATE class 22) dead-letters the message at once, and most other errors are retried;
+// docs/guides/sql.md lists them. These failures are treated differently:
+//
+//   - An argument that pgx cannot encode never reaches the server, so it is an ordinary error of
+//     the handler. In a queued statement, it dead-letters the message as InvalidEffects.
+//   - If a bigint does not fit an integer or smallint column, the message is retried, because a
+//     sequence may have outgrown the column. An HTTP request fails at once.
+//   - If an enum label does not exist, the message is retried, because the label may be added soon.
+//     The handler may reject or ignore the message instead.
+//   - If a queued statement meets an exhausted sequence, that counts as a store outage until
+//     another message is committed. The message is then retried, and finally dead-lettered.
+//   - The END of a function body that starts with BEGIN ATOMIC is refused like COMMIT, ROLLBACK,
+//     ABORT and PREPARE TRANSACTION, and the message is dead-lettered as InvalidEffects. Create
+//     such functions in a schema migration.
+//
 // # Setting up
 //
 // [Open] returns the store for [worker.New]. [Store.Migrate] creates and upgrades its tables.

@@ -6,7 +6,14 @@ import (
 )
 
 // Effects are the result of a [Handler]. They are committed atomically with the message's inbox
-// record, at most once per key.
+// record, at most once per key. Empty effects are invalid unless the handler has worked in a [Tx]:
+// a handler with nothing to store or send returns [Ignore] or [Reject].
+//
+// Some effects can be committed only after a change to the deployment. Examples are changes while
+// separate inbox records are off, a TTL while the container's time to live is off, and a partition
+// that the container's key cannot hold. Every similar message would fail too, so the worker holds
+// the message, stops receiving and logs the remedy. An HTTP request with such effects gets status
+// 500, and does not affect the queue.
 type Effects struct {
 	// Documents are created. The first carries the inbox record unless the store keeps a separate
 	// one.
@@ -55,9 +62,13 @@ const defaultIgnoreCode = "Ignored"
 // Ignored returns the code that was passed to [Ignore], or "".
 func (e Effects) Ignored() string { return e.ignored }
 
-// WithoutRecord omits the inbox record, for idempotent effects such as an upsert of absolute state.
-// Messages with the same key are then not compared. The record is written anyway if the handler
-// read state or a change could not be repeated.
+// WithoutRecord omits the inbox record, for idempotent effects such as an upsert of complete state.
+// That takes only one write. Messages with the same key are then not compared, so the last one
+// wins, or with [Effects.SetVersion] the one with the highest version.
+//
+// The record is written anyway if the run cannot be repeated safely. That is so if the handler read
+// state, or uses [Insert], an ETag, a condition or [Remove]. Effects without a record are invalid
+// if they have Documents, Messages, an Outcome, an [Increment] or a patch of an array element.
 func (e Effects) WithoutRecord() Effects {
 	e.withoutRecord = true
 	return e
@@ -101,8 +112,8 @@ type Change struct {
 	Kind ChangeKind
 	// ID is the document's ID. It is used as is, not derived from the message key.
 	ID string
-	// Content is the whole document, for an insert, upsert or replace. The store sets its id and
-	// partition key.
+	// Content is the whole document, for an insert, upsert or replace. It is stored as given, and
+	// the store adds the id and the partition key if it lacks them.
 	Content []byte
 	// ETag, if set, must match the stored document. Otherwise the handler runs again.
 	ETag string
@@ -111,7 +122,11 @@ type Change struct {
 	// Condition is the Cosmos DB filter predicate of a patch. See [Change.Where].
 	Condition string
 	// TTL expires the document, or the tombstone of a versioned delete, in whole seconds. If it is
-	// zero, a ttl member of Content or the container's default applies.
+	// zero, a ttl member of Content or the container's default applies. The container must have
+	// time to live turned on, as it has in the templates.
+	//
+	// To end an expiry, load the document and set its ttl field to nil or zero, or patch it with
+	// Remove("/ttl"). The container's default then applies. A ttl of -1 overrides that default too.
 	TTL time.Duration
 
 	bound          *binding
@@ -133,26 +148,36 @@ func Insert(id string, content []byte) Change {
 	return Change{Kind: ChangeInsert, ID: id, Content: content}
 }
 
-// Upsert returns a change that creates or replaces a document.
+// Upsert returns a change that creates or replaces a document. Members that content lacks are lost,
+// so use [Load] and [Doc.Save] to edit a document.
 func Upsert(id string, content []byte) Change {
 	return Change{Kind: ChangeUpsert, ID: id, Content: content}
 }
 
-// Replace returns a change that replaces a document if its ETag still matches. In Cosmos DB, even
-// the commit of a handler that only reads the document changes its ETag. So a slow handler among
-// frequent readers should use [Doc.Save] or [Upsert], which depend only on the content that it
-// read.
+// Replace returns a change that replaces a document if its ETag still matches. If the ETag differs
+// or the document is absent, the handler runs again.
+//
+// In Cosmos DB, even the commit of a handler that only reads the document changes its ETag. So a
+// slow handler among frequent readers should use [Doc.Save] or [Upsert], which depend only on the
+// content that it read.
 func Replace(id string, content []byte, etag string) Change {
 	return Change{Kind: ChangeReplace, ID: id, Content: content, ETag: etag}
 }
 
-// Patch returns a change that modifies members of an existing document.
+// Patch returns a change that modifies members of an existing document. If the document is absent,
+// the message is retried and then dead-lettered as ChangeTargetMissing.
+//
+// Cosmos DB rejects a path whose parent is missing, such as /meta/version in a document without
+// meta. It also rejects a member name that consists of 20 or more digits, and an array index with a
+// sign or leading zeros. The message is retried before it is dead-lettered, because the document
+// may still change. Use [Load] and [Doc.Save] for such members.
 func Patch(id string, operations ...PatchOperation) Change {
 	return Change{Kind: ChangePatch, ID: id, Operations: operations}
 }
 
-// Delete returns a change that deletes a document. A non-empty ETag must match. Use
-// [Effects.SetVersion] to keep older messages from restoring the document.
+// Delete returns a change that deletes a document. A non-empty ETag must match. Without one, an
+// absent document is not an error. Use [Effects.SetVersion] to keep older messages from restoring
+// the document.
 func Delete(id, etag string) Change { return Change{Kind: ChangeDelete, ID: id, ETag: etag} }
 
 // A PatchKind identifies the type of a [PatchOperation].
@@ -171,6 +196,8 @@ const (
 type PatchOperation struct {
 	Kind PatchKind
 	// Path is a JSON pointer such as "/order/status" or, to append to an array, "/history/-".
+	// In a name, write ~ as ~0 and / as ~1. That also applies to an ID that is already escaped,
+	// such as [Message.Partition]: the map key auth0~7C42 has the path /users/auth0~07C42.
 	Path string
 	// Value is encoded as JSON. A removal has none, and an increment has an int64.
 	Value any
@@ -188,9 +215,16 @@ func Remove(path string) PatchOperation { return PatchOperation{Kind: PatchRemov
 // Increment adds to a number. It is not idempotent, so it requires an inbox record.
 func Increment(path string, by int64) PatchOperation { return PatchOperation{PatchIncrement, path, by} }
 
-// SetVersion returns e with a [Version] for one upserted, patched or deleted document. Call it
-// after adding the changes. It writes the value into a patch; the content of an upsert must already
-// have it.
+// SetVersion returns e with a [Version] for one document. The effects then apply only if the stored
+// version is lower or missing. Otherwise the message is stale: it commits only its inbox record,
+// sends nothing, and is completed.
+//
+// Call SetVersion after adding the document's change, which cannot be an [Insert] or have an ETag:
+//
+//   - The content of an [Upsert] must already contain the version.
+//   - SetVersion adds the version to a [Patch].
+//   - A [Delete] leaves a tombstone with the version, so that an older upsert cannot restore the
+//     document. [Change.TTL] limits how long the tombstone is kept.
 //
 // In Cosmos DB, a versioned upsert or delete costs one read, unless the handler has read the
 // document. If the document is absent, checking for the tombstone of a versioned delete adds a read

@@ -31,8 +31,8 @@ func (c Change) If(predicate string) Change {
 // If the predicate is false, nothing is committed. The message is retried and then dead-lettered as
 // ConditionFailed, unless the change has [Change.OrReject] or [Change.OrIgnore].
 //
-// Negate a comparison with parentheses, as in NOT (c.status = @1). Without them, Cosmos DB negates
-// only c.status, so the message is dead-lettered as InvalidEffects.
+// The predicate has the syntax that [Query] describes. With an invalid one, such as
+// NOT c.status = @1, the message is dead-lettered as InvalidEffects.
 func (c Change) Where(predicate string, args ...any) Change {
 	c.emptyCondition = isEmptyPredicate(predicate)
 	if !hasConditionPrefix(predicate) {

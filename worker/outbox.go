@@ -30,8 +30,13 @@ type OutboxConfig struct {
 	// Sender sends the messages. If it is nil, effects with messages are invalid. See [NewSender].
 	Sender Sender
 	// Destinations lists the queues and topics that handlers may send to. The list is required
-	// because a request can name any reply address. Sending elsewhere is retried like a handler
-	// error, since the list itself may be wrong.
+	// because a request can name any reply address.
+	//
+	// If a handler sends elsewhere, the list itself may be wrong. The incoming message is therefore
+	// retried as after a handler error, and then dead-lettered as InvalidEffects. It is
+	// dead-lettered at once if the outgoing message is a reply, because the request chose the
+	// address. The same holds for a claimed run that has neither [Once] nor a [Reconciler], because
+	// a retry would repeat its external call. Declare the destination, and reprocess the message.
 	Destinations []string
 	// MaxMessageBytes is the message size limit of the destinations. Defaults to 256 KB, the limit
 	// of the Standard tier.

@@ -41,6 +41,12 @@ type Outgoing struct {
 	Properties map[string]any
 	Body       []byte
 	// ScheduledAt is when the message becomes available at the destination. Zero means immediately.
+	// The message is handed to Service Bus right after the commit, and a handler cannot cancel it.
+	//
+	// Service Bus cannot leave scheduled messages out of a search. More than about 1,000 of them in
+	// the worker's own queue therefore hide retries from the web UI and from lookups. After a
+	// restart, a deferred retry can also be late by up to four seconds for every 100 messages that
+	// were scheduled after it. Send that many timeouts to a queue of their own.
 	ScheduledAt time.Time
 	// TTL is the message's time to live. Zero uses the destination's default.
 	TTL time.Duration
@@ -54,7 +60,9 @@ const (
 	maxTraceValue = 1 << 10
 )
 
-// Reply returns a message to m's ReplyTo address and session, correlated by m's MessageId.
+// Reply returns a message to m's ReplyTo address and session, correlated by m's MessageId. The
+// address must be one of [OutboxConfig.Destinations]. A repeated request is a duplicate, and gets
+// no reply without [Effects.ReplayReply].
 func Reply(m Message, body []byte) Outgoing {
 	return Outgoing{
 		Name:          replyName,
@@ -71,10 +79,20 @@ func (e Effects) Send(messages ...Outgoing) Effects {
 	return e
 }
 
-// ReplayReply keeps the reply for the given time and sends it again for each duplicate request.
-// Replies are the messages whose Name starts with "reply", as [Reply] sets it; if there are none,
-// those addressed to the request's ReplyTo; if there are none either, all messages. A reply
-// is replayed as it was stored, so it goes to the first request's address.
+// ReplayReply keeps the reply for the given time and sends it again for each duplicate request. The
+// reply is replayed as it was stored, so it goes to the first request's address. The run's other
+// messages are not repeated.
+//
+// Replies are the messages whose Name starts with "reply", as [Reply] sets it. If there are none,
+// they are the messages to the request's ReplyTo, or failing that, all messages.
+//
+// Replay has three requirements:
+//
+//   - A Cosmos DB container has time to live turned on, as it has in the templates.
+//   - The reply queue has no duplicate detection, which would drop the second reply because it has
+//     the same MessageId.
+//   - The repeated request reaches the worker. An input queue with duplicate detection, as in the
+//     templates, drops it within the detection window.
 func (e Effects) ReplayReply(keep time.Duration) Effects {
 	e.replay = keep
 	return e

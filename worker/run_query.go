@@ -34,7 +34,19 @@ type QueryResult struct {
 //
 //	open, err := worker.Query[Order](ctx, m, "c.status = @1 AND c.total > @2", "Open", 100)
 //
-// Negate a comparison with parentheses, as in NOT (c.status = @1). Omitting them is an error.
+// Parameters make it safe to take values from the message. Every argument must be used. The
+// language differs from standard SQL in these points:
+//
+//   - NOT applies only to the value that follows it, so write NOT (c.status = @1). The same goes
+//     for <, IN, BETWEEN and LIKE. Omitting the parentheses is an error.
+//   - Next to AND or OR, BETWEEN needs parentheses: (c.n BETWEEN 1 AND 5) AND c.open.
+//   - Keywords such as order, end and value are reserved in any letter case. Write c['order'].
+//   - A name has only ASCII letters, digits and underscores. Write others as c['first-name'].
+//   - The constants true, false and null are in lower case.
+//
+// The result leaves out the store's own documents, such as inbox records. It also leaves out
+// another service's document whose type is inboxRecord and that has the member request.hash. [Load]
+// such a document by its ID.
 //
 // A query sees every completed commit, or fails. It is not serializable: if the handler changes a
 // returned document, that change is conditional on the version returned, but other documents may

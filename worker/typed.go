@@ -90,16 +90,9 @@ func explainID(err error) error {
 // unless the value that contains them is removed. A member that is null or missing stays so while
 // its field is zero.
 //
-// Undeclared members follow their object. Save recognises it by its [Undeclared] field, if its
-// struct embeds one, or else by the pointer that was loaded, in any field, map or slice of Value.
-// Any other value is an edit of the object in its field or map key. In a slice, it continues the
-// element with the same content, or else with the same first field. A new element may then get
-// the members of the one that it replaces, so the worker warns once of each type at risk.
-//
-// If an edit can be mistaken for another that stores different undeclared members, as when lines
-// are renumbered, the message fails with [reason.InvalidEffects] and nothing is stored. Embedding
-// Undeclared resolves that. The message also fails if Value cannot be encoded, or if a pointer moves
-// into, out of or within a type with its own JSON methods while undeclared members depend on it.
+// Embed [Undeclared] in the structs that Value keeps in slices and maps. Its documentation says
+// what Save does without it. If Value cannot be encoded, the message fails with
+// [reason.InvalidEffects] and nothing is stored.
 func (d *Doc[T]) Save() Change {
 	if p := d.pipeline; p != nil {
 		p.mistakes.checkSlices(p.config, d.source)
@@ -125,6 +118,57 @@ func (d *Doc[T]) Save() Change {
 //
 // It adds nothing to the struct's JSON, and makes the struct incomparable. It has no effect on the
 // document's own type, or on a value that is loaded inside a type with its own JSON methods.
+//
+// # Fields and maps without Undeclared
+//
+// Undeclared members follow the pointer that was loaded, to any field, map or slice of the same
+// document. A move to another document drops them. These assignments to a field or map key differ:
+//
+//	o.Gift = o.Lines[0]    // a loaded pointer brings its members, and the previous gift's are lost
+//	o.Gift = &Line{}       // a new pointer gets the previous gift's, unless that is saved elsewhere
+//	o.Billing = o.Shipping // a value leaves the destination with its own members
+//
+// Swapping two values therefore swaps only their declared fields. The exception is a map whose
+// loaded values all repeat their key in their first field, as in {"tv":{"sku":"tv"}}. There, a
+// value keeps its members under another key.
+//
+// Any other move of a value looks like removing one object and adding another. If the new object
+// has the same field names, and the same first field or first string, Save suspects a copy and the
+// message fails with [reason.InvalidEffects]. If the handler has also changed those fields, the
+// object counts as new and its undeclared members are lost.
+//
+// # Slices without Undeclared
+//
+// Save recognises an element by its loaded pointer, then by its unchanged content, and then by its
+// first field. Make that field an identifier, not a line number. Elements that share it are told
+// apart by their other strings, and finally by their index. A handler can therefore insert, remove
+// and reorder lines, and change any field but the first.
+//
+// Two edits are saved as something else. A line that replaces one with the same first field gets
+// that line's members. If the last line is edited and its old value is appended, the appended line
+// gets them. The worker warns once of each type at risk, when a handler saves a slice whose stored
+// elements have undeclared members.
+//
+// If an edit can be mistaken for another that stores different undeclared members, the message
+// fails with [reason.InvalidEffects]. Embed Undeclared, or replace the element with a [Patch].
+// These are the usual causes:
+//
+//   - Changing a first field, or removing one line and adding another.
+//   - Renumbering lines after a removal, an insertion or a reordering, or changing the first string
+//     of a numbered line. Line numbers are sequences such as 0, 1, 2 or 10, 20, 30 or L1, L2. Other
+//     labels count as identifiers, so renumbering them may go unnoticed.
+//   - Removing one of two equal lines, or reordering a slice that has them.
+//   - Editing lines that no string tells apart, so that one takes a value from another.
+//
+// # Types with their own JSON methods
+//
+// Save cannot see the fields of a type that has MarshalJSON or UnmarshalJSON, although that type
+// can itself embed Undeclared. Arrays inside it behave like slices without Undeclared. Moving a
+// pointer into, out of or within it fails with [reason.InvalidEffects] if that pointer, or the one
+// that it displaces, has undeclared members.
+//
+// An embedded pointer counts as a value, so its members do not follow it. The same goes for a
+// pointer that such a type keeps in an unexported or json:"-" field, or encodes in its own form.
 type Undeclared jsonmerge.Mark
 
 // JSONMessage returns a message to a queue or topic, with body encoded as JSON. The subject is also

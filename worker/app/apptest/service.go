@@ -21,7 +21,8 @@ import (
 // a mismatch. A wanted JSON object matches if the actual one has its top-level members.
 // Numbers are compared exactly, by value.
 type Service struct {
-	// Services holds the emulators, their injected faults and their request history.
+	// Services holds the emulators, their injected faults and their request history. For example,
+	// Services.Account.LimitThroughput(400) throttles the container at 400 RU/s.
 	Services *testenv.Env
 
 	deployment *deployment
@@ -42,6 +43,9 @@ type Service struct {
 // When f returns, the test fails for each failure that no assertion has expected: a dead letter, a
 // panic, a message that is still retrying or unsent, or a response with a status of 500 or more.
 //
+// The clock starts on 1 January 2000, UTC, or at the present for a PostgreSQL program. A step moves
+// it only as far as the work needs.
+//
 // f runs in a [testing/synctest] bubble, so it cannot call t.Run or t.Parallel, and goroutines that
 // Setup starts must end with its context. To fake an HTTP dependency, use [Server].
 func Test(t *testing.T, p app.Program, f func(*testing.T, *Service), settings ...string) {
@@ -49,8 +53,9 @@ func Test(t *testing.T, p app.Program, f func(*testing.T, *Service), settings ..
 	TestWith(t, p, func(*testenv.Options) {}, f, settings...)
 }
 
-// TestWith is like [Test], but lets adjust change the emulators. Entities and ContainerSpec are
-// already filled in.
+// TestWith is like [Test], but lets adjust change the emulators, for example to have another
+// partition key, unique keys or subscription rules. Entities and ContainerSpec are already filled
+// in.
 func TestWith(
 	t *testing.T,
 	p app.Program,
@@ -131,7 +136,8 @@ func (s *Service) Given(documents ...string) {
 // expire. The clock of a PostgreSQL server does not move.
 //
 // To skip a long time in which nothing is due, the workers are stopped and started again. Setup
-// does not run again, and its routes and goroutines keep running.
+// does not run again, and its routes and goroutines keep running. A month then takes milliseconds.
+// While a message waits for a retry, a simulated day takes seconds.
 func (s *Service) Advance(by time.Duration) {
 	d := s.deployment
 	d.t.Helper()

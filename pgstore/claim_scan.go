@@ -13,7 +13,8 @@ const (
 	// claimsVersion is the schema version that adds the index inbox_claimed. Without it, a scan
 	// would read the whole inbox.
 	claimsVersion = 3
-	maxClaims     = 10_000
+	// maxClaims limits a list of claims, or of commits with a call in doubt, to the oldest ones.
+	maxClaims = 10_000
 
 	selectClaims = `SELECT ` + listColumns + ` FROM {schema}.inbox WHERE version IS NOT NULL AND NOT released
 		ORDER BY written_at LIMIT $1`

@@ -10,6 +10,9 @@
 // indexed by key. In a Cosmos DB container that is partitioned on /id, the plan for a partition
 // also reads all saved receipts.
 //
+// On Cosmos DB, erasing a small record takes six requests and about 15 RU. An [Estimate] assumes a
+// round trip of 10 ms, few indexed values and no throttling, and leaves out those two searches.
+//
 // A lagging replica must not hide a record. On Cosmos DB, the store therefore reads from the
 // primary replicas, and queries with their session tokens. It patches a record inside a handler's
 // document only if that has something to erase, because the write is visible to the document's

@@ -18,10 +18,12 @@ const (
 	// firstRate is about what the smallest Cosmos DB container, of 400 RU/s, can take.
 	firstRate = 25.0
 	minRate   = 1.0
-	maxRate   = 250.0
+	// maxRate applies even to a store that never throttles, such as PostgreSQL.
+	maxRate = 250.0
 	// recoveryPerStep raises the rate by 5% a second, so that it seldom meets the store's limit again.
 	recoveryPerStep = 0.05
 
+	// maxConcurrentSteps limits the keys and archived messages that are being erased at once.
 	maxConcurrentSteps = 16
 )
 

@@ -19,12 +19,18 @@ type Doubt struct {
 	Attempt int
 	// Steps names the steps in doubt.
 	Steps []string
-	// Manual is true if only a finding lets another attempt follow one in doubt.
+	// Manual is true if only a finding lets another attempt follow one in doubt. That holds
+	// for a message's claim if the program has Intervene, and neither a reconciler nor a router.
 	Manual bool
 }
 
 // Mismatch says why a finding may be about another call than the one in doubt, or returns "". The
 // operator may leave out the step and the attempt only where no other can be meant.
+//
+// Suppose that two operators find that attempt 1 made no charge. The first records not-done, and
+// attempt 2 charges the card but loses the response. If the second could then record not-done,
+// attempt 3 would charge again. A finding without an attempt therefore fits only a claim that has
+// had one attempt, or a Manual one for which the journal has no earlier finding about the call.
 func (d Doubt) Mismatch(ctx context.Context, log journal.Log, found Resolution) (string, error) {
 	if outdated := opaction.Outdated(found.Attempt, d.Attempt); outdated != "" {
 		return outdated, nil

@@ -22,6 +22,7 @@ type encodedLine struct {
 }
 
 // maxOriginalBytes keeps the copy of a large message from making its line too long to import.
+// Without the copy, an import looks for the original in the dead-letter queue and the archive.
 const maxOriginalBytes = 16 << 20
 
 // ExportLine encodes a message as one line of JSON, without a newline. Only the delivery count is

@@ -56,7 +56,8 @@ func ParseTTL(text string) (TTL, error) {
 	return TTL(ttl), nil
 }
 
-// MaxWhy limits the reason for an action, in characters.
+// MaxWhy limits the reason for an action, in characters. A command rejects a longer one, and the
+// web UI cuts it.
 const MaxWhy = 500
 
 // A Command is an operator's request.

@@ -31,6 +31,20 @@
 // The review decodes messages itself, so those that the SDK cannot decode, such as messages with
 // decimal properties, work like any other.
 //
+// # Corrections
+//
+// Once a message is corrected under another key or partition, its copies are applied only with an
+// operator's confirmation. A copy has the same key, partition and content, whether it was
+// resubmitted or repeated by the sender. A message with other content can still use the key.
+//
+// An unreadable message has no content to compare, so every dead letter with the same key or
+// MessageId counts as its copy. If it has no key, so does every dead letter with the same body.
+// With claims, a correction that failed counts too, because it may have made a call. A resubmitted
+// message is treated like a corrected one, because its copy may still be in the queue.
+//
+// A list gives only the verdict under a message's own key. Plans and the view of one message also
+// warn of its corrections: see [Reviewer.WithCorrections].
+//
 // # Output
 //
 // Any sender can choose a message's content. Output therefore escapes control characters and
@@ -40,4 +54,10 @@
 //
 // A message is not processed if another program dead-lettered it, or if the worker computed a
 // different document ID. An absent record would prove nothing in either case.
+//
+// Workers record their program, document ID, partition and container on each dead letter, but
+// Service Bus records none on those that it dead-letters itself. Such a message counts as this
+// program's unless the manifest, the stored record or one of the oldest [queue.PageSize] dead
+// letters points to another. If its owner is unclear, plans leave it out, and an action needs the
+// operator's confirmation.
 package review

@@ -19,7 +19,11 @@ and log are read-only. Actions need a --reason and are journalled in the store. 
 archived first, and removed only once the outcome is known.
 
 The commands need permission to receive from the entity and to read, query and add to the store.
-Resubmitting also needs permission to send. Unset settings come from the consumer manifest.`
+Resubmitting also needs permission to send. Unset settings come from the consumer manifest.
+
+If dead letters are forwarded to another queue, name that queue and add --forwarded. An action there
+spends one delivery of every earlier message, so use one plan or work from the front of the queue.
+It is refused if it would spend another message's last delivery, and so is every resubmit.`
 	c.Example = h.ExpandName(`  {program} deadletter list
   {program} deadletter show 17
   {program} deadletter reprocess 17 --reason "ticket 4711"`)

@@ -25,7 +25,12 @@ run.
 
 By default the handler runs on each message, and duplicates are recognised. An edited message gets the
 checks of the edit command, and its original dead letter is then archived and removed. With --as
-resubmit, the messages are sent to the queue and no dead letter is removed.`,
+resubmit, the messages are sent to the queue and no dead letter is removed.
+
+A file can have several lines for one dead letter. If they differ only in key or partition, the
+first is applied and the others need --apply-again. If they differ in more, they count as the parts
+of a split message, and all are applied. To resume, import the same parts again: a part that you
+add later needs --apply-again. Discard the original afterwards.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			t.dryRun = !execute
 			t.messages, err = cli.ReadLines(h.Console, args[0], func(text []byte) (*queue.Message, error) {

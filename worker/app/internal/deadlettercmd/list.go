@@ -30,7 +30,11 @@ func newList(h Host) *cobra.Command {
 		Long: `List dead letters with their verdicts, in sequence order. Read-only.
 
 Each verdict is computed from the message, the store and the queue's settings. The exit code is 1 if
-the store could not be read for some messages.`,
+the store could not be read for some messages.
+
+The list of a partitioned queue or subscription can miss messages, and then has a warning. Resolve
+what it shows and list again, until the Azure portal counts no dead letters. No command reads the
+transfer dead-letter queue, so use another Service Bus tool for that.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if by != "" && output == "csv" {
 				return cli.UsageErrorf("--group supports table and JSON output, not CSV")

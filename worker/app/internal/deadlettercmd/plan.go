@@ -28,8 +28,15 @@ func newPlan(h Host) *cobra.Command {
 		Long: `Prepare a bulk action for apply. Read-only.
 
 Without --action, applied messages are discarded, unapplied ones are reprocessed, and the rest are
-left out. Messages that the handler rejected are left out unless you select them with --reason. The
-plan lists sequence numbers, so later arrivals are not affected.`,
+left out. The plan lists sequence numbers, so it does not affect later dead letters.
+
+Messages that this version of the handler rejected are left out unless you select them with
+--reason. In a program with claims, so are those that any version rejected. In a program without
+claims, --action reprocess includes them too. A rejection is recognised by the dead letter's reason,
+so a message that Service Bus dead-lettered itself never counts as rejected.
+
+--action reprocess includes the verdict claim-unfinished. With --accept-warning, it also includes
+rejected messages, and claim-in-doubt if the program retries such claims. That can repeat a call.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return h.withSession(c, func(ctx context.Context, r *Session) error {
 				ctx, release := h.Interruptible(ctx)
@@ -145,7 +152,8 @@ func newApply(h Host) *cobra.Command {
 Each message is checked again and skipped if its verdict has changed. Batches start small and grow
 while they succeed. The command waits during a store outage. Ctrl-C finishes the messages in flight
 and releases the rest. Apply the same plan again to resume: earlier failures do not count towards
---max-failures.`,
+--max-failures. A message that is already gone counts as done, and deadletter log shows whether
+another operator removed it. A plan file that was modified is rejected.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			in, err := h.OpenInput(args[0])
 			if err != nil {

@@ -40,7 +40,10 @@ see deadletter log. It changes nothing while a claim or an outbox is pending, an
 store is busy. Repeat it after an interruption.
 
 KEY and --partition-value have the forms that get accepts, and one with several meanings is refused.
-Without a KEY, --partition-value selects the whole partition.
+Without a KEY, --partition-value selects the whole partition, for all of its consumers. The ID of
+an outgoing message selects that message's own record, never its sender's.
+
+With -o json, the data that remains is in remaining, and the other places are in notSearched.
 
 Exit codes: 0 success, 1 something is pending or the store failed, 2 invalid settings or arguments,
 4 no record, archived message or journal entry exists.`,

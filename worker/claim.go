@@ -41,6 +41,10 @@ const PropertyResubmitCount = "orderworker-resubmit-count"
 //   - Any other expired claim is in doubt, and goes to the [Reconciler] or the [ClaimPolicy].
 //   - Committed: the message is completed without a run.
 //
+// A message whose key is claimed for different content waits too. It takes the key if that claim
+// ends without a call, and is a ContentConflict if it ends with a completed step or in doubt. Such
+// a dead letter can be reprocessed once the claim has been released.
+//
 // A replica that has separate inbox records but no claims never commits over a claim. It waits, and
 // dead-letters the message as ClaimExpired once the claim has expired.
 //
@@ -66,6 +70,25 @@ const PropertyResubmitCount = "orderworker-resubmit-count"
 // If a call may have been made, Ignore and [Change.OrIgnore] commit the inbox record alone, so that
 // a duplicate cannot repeat the call, and [Effects.WithoutRecord] has no effect. Under OnceOnly, a
 // run without steps has made no call, so all three work as they do without claims.
+//
+// # A handler without Once
+//
+// Without OnceOnly, a run that has no step counts as one external call, even on a branch or route
+// that calls nothing. The worker therefore cannot simply repeat it when its commit fails:
+//
+//   - After a store outage, a missing patch target or a false condition, the worker keeps the
+//     effects and the claim, and repeats only the commit.
+//   - If a document that the run read has changed, or a destination is not declared, the
+//     [Reconciler] is asked. Without one, the message is dead-lettered as ClaimExpired under either
+//     policy.
+//   - If an ETag that the handler passed no longer matches, the attempt is in doubt.
+//
+// Once such a run has read a document, the process logs a warning and handles one message per
+// partition at a time, however slow, so that its own messages do not race. Other replicas and
+// services still can. During a store outage, the run's reads and queries are retried for half of
+// the handler's remaining time, and then leave the attempt in doubt.
+//
+// To avoid all of this, make every call through [Once] and set OnceOnly.
 type ClaimConfig struct {
 	// Lease is how long a claim lasts without renewal, in whole seconds by the store's clock. A
 	// crashed worker delays its message by this long. It must be at least three times StoreTimeout.
@@ -151,9 +174,14 @@ func (e *InDoubtError) Error() string { return textfmt.ErrorText(e.Err) }
 func (e *InDoubtError) Unwrap() error { return e.Err }
 
 // InDoubt marks an error after which an external call may have taken effect, such as a status of
-// 500. A timeout or a transport error counts as one without it, unless connecting failed. Any other
-// error means that nothing happened, and releases the claim. It can be combined with [RetryAfter],
-// and returns nil if err is nil.
+// 500. It can be combined with [RetryAfter] and [Unavailable], and returns nil if err is nil.
+//
+// A timeout or a transport error of net, net/http, the Azure SDKs or AMQP counts as such an error
+// without the mark, unless connecting failed. Any other error means that nothing happened, so the
+// call is made again.
+//
+// A dropped gRPC connection therefore needs InDoubt, and so does a gRPC deadline, because a gRPC
+// status hides its cause. The same holds for an error that is formatted with %v instead of %w.
 func InDoubt(err error) error {
 	if err == nil {
 		return nil

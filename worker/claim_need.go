@@ -131,7 +131,14 @@ func (k *knownCalls) warnIfUnstored(ctx context.Context, log *slog.Logger, c *Co
 // h may be one route or a whole [Router]. A plain function around it hides the declaration, so its
 // messages are claimed: see [Wrap].
 //
-// A message whose key already has a claim still waits for it, and takes it over like any other.
+// Middleware must not give an unclaimed message the type of a claimed route. The run then fails
+// before that route's handler is called.
+//
+// A key may still have a claim from before its route became Unclaimed. The message then waits for
+// that claim and takes it over like any other, so keep calling [OnceResult] for a step that you
+// have removed. A first delivery may notice the claim only when it commits. If it returns [Ignore]
+// or [Reject], or writes with [Effects.WithoutRecord] without reading, it leaves the claim to the
+// message that made it.
 func Unclaimed(h Handler) Handler { return &unclaimedHandler{h} }
 
 var (

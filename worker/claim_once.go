@@ -79,7 +79,8 @@ func (r Record) PendingStep() string {
 //
 // An error from fn means that nothing happened, unless it is marked [InDoubt], is a timeout or a
 // transport error after connecting, or ctx has ended; see also [NoEffect]. The step is then in
-// doubt, and goes to the [Reconciler] or the [ClaimPolicy].
+// doubt, and goes to the [Reconciler] or the [ClaimPolicy]. The transport errors of gRPC are not
+// recognised, so fn must mark them with InDoubt.
 //
 // Once returns fn's error unchanged. Return it, wrapped or joined with others, and the retry makes
 // the call again. If the handler goes on and commits, a step in doubt is listed for an operator,
@@ -88,7 +89,8 @@ func (r Record) PendingStep() string {
 // To fall back to a second provider, try both in one fn. A separate step that begins after a failed
 // one also counts as its fallback, unless the handler returns the failed step's error: later runs
 // get an error in place of that call. If the handler then keeps failing with an error of its own,
-// [TakeOver] makes the call, and under [Intervene] it fails as StepSkipped.
+// [TakeOver] makes the call. Under [Intervene], the message fails as StepSkipped from the claim's
+// fifth attempt on. A [Reconciler] changes neither result.
 //
 // The name identifies the call: a second Once with the same name gets the first one's result, so
 // calls in a loop need a name each. fn may itself call Once, with the context that it is given.

@@ -30,14 +30,21 @@ type Config struct {
 	SessionIdle time.Duration
 
 	// StopSessions pauses a session when one of its messages is dead-lettered, until that dead
-	// letter is reprocessed, resubmitted or discarded. The worker then owns the session state.
-	// Defaults to false.
+	// letter is reprocessed, resubmitted or discarded. Defaults to false.
+	//
+	// The worker then owns the session state. A session that has another program's state is held
+	// and not processed, so clear such state before the worker takes over the queue.
+	//
+	// A session does not stop for a message that expires, makes the SDK panic, or loses its last
+	// two deliveries in transit. No session stops if the entity forwards its dead letters. On a
+	// partitioned entity, a session resumes if a peek misses its dead letter.
 	StopSessions bool
 
 	// SessionMaxCrashes dead-letters a session message once the process has died this many times
 	// while decoding, handling or committing it. Service Bus does not count those deliveries. Only
 	// a handler run that ends by itself resets the count. Counting costs two writes of the session
-	// state per attempt. It must be at least 2. Defaults to 0, which is off.
+	// state per attempt, and is left out for a session that has another program's state. It must be
+	// at least 2. Defaults to 0, which is off.
 	SessionMaxCrashes int
 
 	// DisableReceiveAhead makes the worker receive only the messages that it can start at once. By
@@ -50,7 +57,7 @@ type Config struct {
 	DisableReceiveAhead bool
 
 	// RateLimit is the maximum number of handler runs per second in this worker, including retries.
-	// Defaults to 0, which is unlimited.
+	// It allows no bursts. Defaults to 0, which is unlimited.
 	RateLimit float64
 
 	// LockDuration must match the queue's lock duration. If the broker reports a different lock for
@@ -58,6 +65,17 @@ type Config struct {
 	LockDuration time.Duration
 
 	// MaxDeliveryCount must match the queue's maximum delivery count. Defaults to 10.
+	//
+	// Service Bus can dead-letter a healthy message as MaxDeliveryCountExceeded, which then only
+	// needs to be reprocessed. Besides the restarts that [Unavailable] describes, the causes are:
+	//
+	//   - A process stops during the message's last delivery.
+	//   - It is the only deferred message that waits for an outage, so it has to probe under a
+	//     lock, and the worker restarts once for each of its deliveries, over several hours.
+	//   - It lies between two messages that kill the process, or always arrives while a slow one of
+	//     those is running.
+	//   - It is to be rejected or ignored, and returns over a second after a message that waits for
+	//     its claim and then kills the process.
 	MaxDeliveryCount int
 
 	// HandlerTimeout limits one handler call. The lock is renewed while it runs. Defaults to 2m.
@@ -174,6 +192,17 @@ type RetryConfig struct {
 }
 
 // BreakerConfig configures the circuit breaker that pauses receiving during a store outage.
+//
+// A store may pass its probes and still reject a write, with status 400 for example. If another
+// message commits, the rejected one is at fault, and is retried as after a handler error. If
+// Failures messages are rejected and none commits, the store has an outage. On a quiet queue the
+// worker cannot tell which it is, and takes these steps:
+//
+//  1. For five minutes it assumes an outage, and [Worker.Health] names the message.
+//  2. Then it is ready again, and retries the message every five minutes. [Worker.Retries] lists
+//     the message.
+//  3. A day after its first failure, the message counts as at fault. It is dead-lettered within
+//     about [RetryConfig.Spread].
 type BreakerConfig struct {
 	// Failures is the number of consecutive unavailable results that open the breaker. Defaults to
 	// 5. When twice as many messages of a route fail in their handler without a commit in between,
@@ -208,6 +237,9 @@ type WatchdogConfig struct {
 	// before the worker reports not ready. The time for which Retry.HoldFor lets another replica
 	// hold the message is added. Defaults to HandlerTimeout plus two lock durations, since another
 	// replica may process a message for that long, or to Silence if that is longer.
+	//
+	// An idle replica cannot tell another replica's locks from a stall, so it may report not ready
+	// until a long outage ends. Retry.Defer keeps fewer messages locked.
 	NotReceiving time.Duration
 
 	// Deprecated: Use NotReceiving.

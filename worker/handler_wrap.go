@@ -18,7 +18,14 @@ import (
 // Wrap returns a handler that calls outer, which is middleware around inner. Unlike outer alone, it
 // keeps inner's [Reconciler], Validate method, routing and [Unclaimed] visible to the worker.
 //
-// A handler type can achieve the same with a method
+// A plain [HandlerFunc] around a [Router] hides these from the worker:
+//
+//   - Unclaimed routes, whose messages are then claimed.
+//   - Reconcilers, which are then asked only under [TakeOver].
+//   - The type from a custom [TypeSource], which is then compared with the inbox record only after
+//     the handler has run. A record that was stored without a type matches any type.
+//
+// A handler type can keep them visible as Wrap does, with a method
 //
 //	Unwrap() worker.Handler
 func Wrap(inner, outer Handler) Handler { return &wrapped{inner: inner, outer: outer} }

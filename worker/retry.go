@@ -26,6 +26,10 @@ func (e *DependencyError) Unwrap() error { return e.Err }
 // not dead-letter the message, however long the outage lasts. One waiting message at a time probes
 // the dependency, and the others are retried when it succeeds. Other messages keep flowing.
 //
+// Give each endpoint its own name, because a recovery retries every message that waits under that
+// name. A deferred message that fails again after a recovery normally keeps its lock from then on,
+// so restarts cost it deliveries.
+//
 // A message that outlives its time to live keeps waiting under its lock. A worker that stops then
 // dead-letters it, because Service Bus would not deliver it again.
 //
@@ -39,6 +43,19 @@ func (e *DependencyError) Unwrap() error { return e.Err }
 // A claim that the failure leaves in doubt is dead-lettered too: see [ClaimConfig].
 //
 // Unavailable returns nil if err is nil.
+//
+// # A dependency that hangs
+//
+// Calls that hang can occupy every slot until the first of them time out. From then on, the worker
+// keeps room for messages of another route, or without a [Router] of another subject. A healthy
+// message still waits in these cases, most of which a short timeout on the call relieves:
+//
+//   - It is queued behind new messages that hang, and has the same route or subject.
+//   - [Config.Concurrency] is 1.
+//   - A run that hangs is in the same partition. The wait lasts up to five seconds, or for the
+//     whole run in PostgreSQL or under a claim without [Once].
+//   - [RetryConfig.MaxLocked] messages are waiting, which [RetryConfig.Defer] avoids.
+//   - It is deferred, and falls due behind hundreds of deferred messages that hang.
 func Unavailable(dependency string, err error) error {
 	if err == nil {
 		return nil

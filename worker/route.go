@@ -226,8 +226,13 @@ func BySubject(m Message) string { return m.Subject }
 
 // ByProperty uses a string application property as the type. Any other value is unreadable.
 //
-// In an HTTP request it finds the wildcard of that name, or else the header, whatever its case. It
-// never finds a header that is named like a credential, such as Authorization or X-Api-Key.
+// In an HTTP request it finds the wildcard of that name, or else the header, whatever its case. A
+// header with two different values is unreadable.
+//
+// Types are stored and logged, so it never finds a header that is named like a credential. Such a
+// name contains authorization, cookie, credential, password, secret, token, signature or hmac, or
+// names an API, access or subscription key, as X-Api-Key does. Read that header in a
+// workerhttp.Authenticator, and return the caller that it identifies.
 func ByProperty(name string) TypeSource {
 	return func(m Message) string { return typeIn(body.Property(m.ApplicationProperties, name)) }
 }

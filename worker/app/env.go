@@ -24,7 +24,7 @@ const stopTimeout = 5 * time.Second
 // command ends. Call its methods only during Setup.
 type Env struct {
 	// Logger has the configured level and format. Outside the run command it writes to standard
-	// error.
+	// error. To capture the logs of other packages, pass it to [slog.SetDefault].
 	Logger *slog.Logger
 	// Credential is the one that the worker uses. It is nil if both services use keys and
 	// [Program.Credential] is not set.
@@ -52,7 +52,8 @@ type Env struct {
 // storeHolder lets a driver's package reach the open store.
 type storeHolder = driver.Holder
 
-// Getenv returns an environment variable of the [Process].
+// Getenv returns an environment variable of the [Process]. Unlike os.Getenv, it sees the variables
+// that a test passes to package apptest.
 func (e *Env) Getenv(name string) string { return e.process.getenv(name) }
 
 // Handle adds a route, with a pattern of [http.ServeMux], that the run command serves on

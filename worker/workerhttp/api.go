@@ -6,10 +6,20 @@
 //	env.Handle("POST /stores/{store}/orders", api.Commit(worker.Typed(place)))
 //	env.Handle("GET /stores/{store}/orders/{orderId}", api.Read(worker.Typed(show)))
 //
-// A handler sees the request as a message. The wildcards of the route's pattern are added to its
-// JSON body as string members, so [worker.Typed] and a partition source such as body:/store find
-// them. [worker.ByProperty] and a partition source such as property:X-Shop find the header that they
-// name. The handler returns its response with [Respond], and declines with [Reject].
+// A handler sees the request as a message. It returns its response with [Respond], and declines
+// with [Reject]. It finds the parts of the request in these places:
+//
+//   - The JSON body is the message's body. An empty body is {}.
+//   - The wildcards of the route's pattern are added to that body as string members, so
+//     [worker.Typed] and a partition source such as body:/store find them. The body may not
+//     contradict them. They are also properties of the message, and {sessionId} is its session ID.
+//   - [worker.ByProperty] and a partition source such as property:X-Shop find the header that they
+//     name, unless it is named like a credential or has two different values.
+//   - [Caller], [Query] and [Parts] return the rest. The caller is also the property "caller".
+//
+// Because a wildcard is a string, the partition source verbatim:body:/id puts GET /todos/7 and a
+// POST with the body {"id":7} into different partitions. The prefixes number: and string: convert
+// both to one value.
 //
 // Errors are answered as application/problem+json (RFC 9457), with a reason code in the member
 // "code". A client must retry with the same key, since its request may be committed, if it gets:
@@ -57,6 +67,13 @@ type API struct {
 	// Compare returns what must be equal in a repeat, besides the method and URL. Set it if a
 	// sender's retries differ, for example in a timestamp. By default the body is compared: JSON by
 	// content, and multipart apart from its boundary.
+	//
+	// With Compare, a body need not be a JSON object. To accept a form or an array, return the
+	// argument, and parse the message's body in the handler.
+	//
+	// A request that is repeated unchanged is still replayed after a deployment has changed Compare
+	// or renamed a wildcard. A retry that differs is answered with 422 if its first request was
+	// committed before Compare was set.
 	Compare func(body []byte) []byte
 
 	// MaxBytes limits the body. The default is 256 KiB.
@@ -72,6 +89,14 @@ type API struct {
 
 // Commit returns a handler that runs h once per key and commits its effects. A repeat gets the
 // first response, with the header "Idempotent-Replayed: true".
+//
+// A repeat must have the same method, URL and body, and the same value in any header that a router
+// reads. Otherwise it is answered with 422. The queue's hash settings, such as WORKER_HASH_IGNORE,
+// do not apply; see [API.Compare]. Without claims, concurrent repeats may each run h. One run is
+// committed, and all get its response.
+//
+// A key belongs to its caller, and in Cosmos DB also to its partition. It is remembered for as long
+// as its inbox record exists.
 //
 // The result has a Validate method, which a program calls at startup. While that fails, every
 // request is answered with 500.

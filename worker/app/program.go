@@ -79,9 +79,10 @@ type Program struct {
 	// Credential. Their Setup functions may run concurrently. A variable prefixed with a source's
 	// name, such as SHOP_PAYMENTS_SERVICEBUS_QUEUE for shop-payments, applies only to that source.
 	//
-	// An outage of one source does not block the others, because each has its own connections too.
-	// A manifest conflict in any source stops the process. The HTTP routes of all sources share one
-	// server, /readyz succeeds when every source is ready, and each log line names its source.
+	// A source may set its own Store. Each has its own connections, so an outage of one does not
+	// block the others, but a manifest conflict in any source stops the process. The HTTP routes of
+	// all sources share one server, /readyz succeeds when every source is ready, and each log line
+	// names its source.
 	//
 	// The commands run and check cover all sources unless --source selects one, and migrate covers
 	// every source that uses PostgreSQL. The commands send, outbox and manifest, and the actions on

@@ -156,5 +156,5 @@ func (cc *commitCall) handleLostClaim(ctx context.Context) (*worker.Outcome, err
 	case r == nil: // the claim was deleted
 		return nil, cc.replaceClaim(ctx, "", cc.commit.Claim.Number)
 	}
-	return cc.handleExisting(ctx, r)
+	return cc.outcomeForRecord(ctx, r)
 }

@@ -103,8 +103,7 @@ const (
 	preconditionFailed
 )
 
-// classify categorises a response. It is a pure function and, with [statusRules], the only place
-// that interprets status codes.
+// classify maps a response to its class, with [statusRules]. It is a pure function.
 func classify(op operation, resp response) class {
 	switch {
 	case slices.Contains(successStatuses[op], resp.status):

@@ -25,8 +25,9 @@ import (
 //     not compare it with the message: [worker.Judge] does.
 //
 // Suppose that worker A creates an order and crashes before it completes the message. Worker B
-// receives the message again and derives the same id. Its create can only get 409, and it finds
-// A's record, which was stored in the same write as the order.
+// receives the message again and derives the same id. B normally finds A's record, which was stored
+// in the same write as the order, with [Store.Find]. If A's write arrives after that read, B's
+// create gets 409, and B reads the record then.
 //
 // A plain order, whose handler reads nothing and only returns new documents, needs nothing else.
 // The optional features are detours, each marked with its name where it leaves this path:
@@ -114,7 +115,7 @@ func (cc *commitCall) tryWrite(ctx context.Context) (*worker.Outcome, error) {
 
 // write sends a plan once: as one CreateItem if it is a single new document, and otherwise as one
 // transactional batch, which stores all of its operations or none. A batch of one would cost twice
-// the CPU.
+// the CPU, so the delete of a sent outbox is also a single request.
 func (s *Store) write(ctx context.Context, conn *connection, p plan) writeResult {
 	ctx, cancel := limitOperation(ctx)
 	defer cancel()
@@ -153,7 +154,7 @@ func (cc *commitCall) handleAlreadyExists(ctx context.Context) (*worker.Outcome,
 	}
 
 	// A duplicate and a message with other content both end here.
-	if o, err := cc.handleExisting(ctx, existing); o != nil || err != nil || cc.planIsUnsent() {
+	if o, err := cc.outcomeForRecord(ctx, existing); o != nil || err != nil || cc.planIsUnsent() {
 		return o, err
 	}
 	return cc.handleExistsWithoutRecord(ctx, unconfirmed)
@@ -165,7 +166,7 @@ func (cc *commitCall) handleAlreadyExists(ctx context.Context) (*worker.Outcome,
 func (cc *commitCall) readExisting(ctx context.Context) (r *worker.Record, unconfirmed bool, err error) {
 	ids := cc.plan.recordIDs() // for a plain order, only the id of its first document
 	if i := cc.last.index; i < cc.plan.records {
-		// Read the document that got the 409 first. If it has expired, another may have the record.
+		// Begin with the document that caused the 409. If it has expired, another may have the record.
 		ids = slices.Concat(ids[i:], ids[:i])
 	}
 
@@ -184,8 +185,8 @@ func (cc *commitCall) readExisting(ctx context.Context) (r *worker.Record, uncon
 	return r, false, err
 }
 
-// handleExisting returns the outcome for the inbox record that a read has found, which may be nil.
-func (cc *commitCall) handleExisting(ctx context.Context, r *worker.Record) (*worker.Outcome, error) {
+// outcomeForRecord returns the outcome for the inbox record that a read has found, which may be nil.
+func (cc *commitCall) outcomeForRecord(ctx context.Context, r *worker.Record) (*worker.Outcome, error) {
 	switch {
 	case r == nil:
 		return nil, nil

@@ -76,7 +76,7 @@ func (cc *commitCall) handleFailure(ctx context.Context) (*worker.Outcome, error
 		return nil, err
 	}
 
-	o, err := cc.handleExisting(ctx, r)
+	o, err := cc.outcomeForRecord(ctx, r)
 	writeAgain := w.class == unexpected || cc.planIsUnsent()
 	if o != nil || err != nil || writeAgain {
 		return o, err

@@ -15,7 +15,7 @@ import (
 func (cc *commitCall) makePlan(ctx context.Context) (err error) {
 	cc.last = writeResult{}
 
-	// This is the whole plan of a plain order. It includes any changes, claim and outbox.
+	// compose plans the documents, and any changes, claim and outbox. A plain order needs no more.
 	cc.plan, err = cc.conn.layout.compose(cc.commit, cc.state, time.Now())
 
 	// Versions: a versioned delete leaves a tombstone, and a versioned upsert removes one.

@@ -83,9 +83,10 @@
 // (two with separate inbox records). If it has several documents, one more batch reads the others,
 // because an order with a missing line is not a duplicate. A document that reads do not find is
 // checked again with a single-read batch, which the primary replica serves. [Store.Find] costs one
-// read, plus one batch for the parts. A claim adds one create, and each renewal, takeover or
-// release is a single-replace batch. Account and container metadata are read on the first call and
-// refreshed in the background every five minutes. [worker.Outcome] counts the requests.
+// read plus one batch for the parts, or two reads if the record is absent. A claim adds one create,
+// and each renewal, takeover or release is a single-replace batch. Account and container metadata
+// are read on the first call and refreshed in the background every five minutes. [worker.Outcome]
+// counts the requests.
 //
 // A commit also validates the documents that its handler has read. That is free for a document that
 // it changes. A document that it leaves alone costs one patch, which changes only _etag and _ts but

@@ -38,9 +38,9 @@ func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.
 		return worker.Record{}, err
 	}
 
-	// Suppose that worker A creates an order and loses its session, and worker B receives the
-	// message as new. Without this read, or with a lagging replica's 404, B's handler would see the
-	// message again, perhaps after A's has seen the next one.
+	// Suppose that worker A creates an order and loses the lock of its Service Bus session, and
+	// worker B receives the message as new. Without this read, or with a lagging replica's 404, B's
+	// handler would see the message again, perhaps after A's has seen the next one.
 	l.primaryFirst = true
 	ids := l.conn.layout.recordIDs(documentID)
 	r, err := l.find(ctx, ids)
@@ -54,8 +54,8 @@ func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.
 	}
 
 	// Suppose that a deployment turns claims on. New worker A claims the message, charges a card
-	// and loses its session. Old worker B receives the message as new. Its create would not collide
-	// with the claim, so without this read it would charge the card again.
+	// and loses the lock of its Service Bus session. Old worker B receives the message as new. Its
+	// create would not collide with the claim, so without this read it would charge the card again.
 	separate, separateErr := l.record(ctx, []string{inboxRecordID(documentID)})
 	switch {
 	case separateErr != nil:

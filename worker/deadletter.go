@@ -25,7 +25,7 @@ const (
 	PropertyArrivedHash = "orderworker-arrived-hash"
 	// PropertyPaths lists the JSON pointers at which conflicting contents differ, one per line. A
 	// pointer containing a control character is written as a quoted JSON string; all others begin
-	// with a slash.
+	// with a slash. If the contents differ at the root, the value is "the whole body".
 	PropertyPaths = "orderworker-paths"
 	// PropertyProgram and PropertyVersion name the program that dead-lettered the message.
 	PropertyProgram = "orderworker-program"
@@ -105,7 +105,8 @@ func quoteControls(path string) string {
 	return string(text)
 }
 
-// describe is [describe] in the words of the pipeline's store.
+// describe returns the description of a dead letter. It calls the function [describe], except in the
+// cases that need other words for a [TxStore].
 func (p *Pipeline) describe(r Result, request bool) string {
 	if p.txs == nil {
 		return describe(r, request)
@@ -262,7 +263,7 @@ func describeConflict(r Result, stored string) string {
 	return text
 }
 
-// describeMissingBody says why a record has no body. It leaves the outcome to the review, because a
+// describeMissingBody says why a record has no body. It quotes nothing from the record, because a
 // description is also logged, and stays on the broker where no erasure reaches it.
 func describeMissingBody(r Record) string {
 	switch {

@@ -164,7 +164,8 @@ func (a *incomingMessage) judge(o Outcome) *result {
 func (a *incomingMessage) judgeExisting(o Outcome) *result {
 	p, existing := a.pipeline, o.Existing
 
-	// The routers may have changed since the record was stored, so the types are made comparable.
+	// The routers may have changed since the record was stored, so express this message's route
+	// in the terms of the stored one.
 	incoming := a.commit
 	if existing != nil {
 		incoming.Route = a.path.comparableTo(existing.Route, a.commit.Route, a.message)
@@ -202,8 +203,8 @@ func (a *incomingMessage) judgeExisting(o Outcome) *result {
 		r.differences = p.differences(a.message, *existing)
 	}
 
-	// Nothing is committed for this message. CauseConflict dead-letters it, and the other causes
-	// below retry it.
+	// The message cannot be completed. CauseConflict dead-letters it, and the other causes below
+	// retry it.
 	cause := CauseConflict
 	detail := p.describe(Result{
 		Commit:      a.commit,
@@ -233,7 +234,7 @@ func (a *incomingMessage) judgeExisting(o Outcome) *result {
 		cause = CauseInProgress
 	case ClaimExpired, UnknownRecord:
 		cause = CauseUncertain
-	case 0:
+	case notJudged:
 		cause = CauseUncertain
 		detail = "The store reported neither a successful create nor a conflicting record."
 	}
@@ -255,19 +256,21 @@ func otherProgramWarning(c Commit, existing Record) string {
 
 // differences returns the paths at which a message differs from a record. It returns nil if the
 // stored content does not match its own hash, because it was edited or the handler transformed it.
-func (p *Pipeline) differences(m Message, e Record) []fingerprint.Difference {
-	parameters := e.Fingerprint.Parameters
+func (p *Pipeline) differences(m Message, existing Record) []fingerprint.Difference {
+	parameters := existing.Fingerprint.Parameters
 	arrived, err := p.admitter.Content(m, parameters)
 	if err != nil {
 		return nil
 	}
 
-	first := e.Body
-	if first == nil {
-		first = e.Content
+	content := existing.Body
+	if content == nil {
+		content = existing.Content
 	}
-	if stored, err := fingerprint.Compute(first, parameters); err != nil || stored.Hash != e.Fingerprint.Hash {
+
+	stored, err := fingerprint.Compute(content, parameters)
+	if err != nil || stored.Hash != existing.Fingerprint.Hash {
 		return nil
 	}
-	return fingerprint.Compare(first, arrived, parameters, maxDifferences)
+	return fingerprint.Compare(content, arrived, parameters, maxDifferences)
 }

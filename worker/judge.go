@@ -45,6 +45,10 @@ const (
 	ClaimExpired
 )
 
+// notJudged is the judgement of a result for which the store has reported neither a write nor a
+// record.
+const notJudged Judgement = 0
+
 // String returns the name used in logs and spans.
 func (j Judgement) String() string {
 	names := [...]string{
@@ -89,15 +93,16 @@ func Judge(c Commit, o Outcome, rehash Rehash) Judgement {
 	case o.Existing == nil && o.Blocking != "":
 		return Blocked
 	case o.Existing == nil:
-		return 0 // the store has reported neither a write nor a record
+		return notJudged
 	}
 	return JudgeRecord(c, *o.Existing, rehash)
 }
 
-// JudgeRecord compares a message with the record stored under its document ID. If their hashes
-// differ, the message is a [Conflict]. If they are equal, it is committed already, and is [Own],
-// [Redelivered] or a [Duplicate], according to who wrote the record. The other judgements concern
-// claims, versions, and records that are damaged or belong to something else.
+// JudgeRecord compares a message with the record stored under its document ID. The message is a
+// [Conflict] if their hashes differ, or if another message has used the key with another routed
+// type or partition. Otherwise it is committed already, and is [Own], [Redelivered] or a
+// [Duplicate], according to who wrote the record. The other judgements concern claims, versions,
+// and records that are damaged or belong to something else.
 func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 	if r.Key != "" && r.Key != c.Key.String() {
 		return OtherKey

@@ -105,7 +105,7 @@ func (r *result) dependsOnReads() bool {
 	case CauseRejected, CauseIgnored, CauseInvalidEffects, CauseUnstorable:
 		return true
 	case CauseUncertain:
-		return !r.mayBeOutage && r.judgement == 0
+		return !r.mayBeOutage && r.judgement == notJudged
 	}
 	return r.handlerRetries()
 }
@@ -115,7 +115,8 @@ func (r *result) downstreamInDoubt() bool {
 	return policy.Cause(r.beforeDoubt).MayBeDownstream() || r.beforeDoubt == CauseHandlerOutage
 }
 
-// declines reports whether the result ends a message without a commit and without a retry.
+// declines reports whether the message is rejected, ignored or unstorable, or its effects are
+// invalid. A conflict does not count, because the record that it found cannot be contradicted.
 func (r *result) declines() bool {
 	switch r.cause {
 	case CauseRejected, CauseIgnored, CauseInvalidEffects, CauseUnstorable:
@@ -126,7 +127,7 @@ func (r *result) declines() bool {
 
 // failedInStore reports whether the store has failed on this one message, as opposed to an outage.
 func (r *result) failedInStore() bool {
-	return r.cause == CauseUnstorable || r.cause == CauseUncertain && r.judgement == 0
+	return r.cause == CauseUnstorable || r.cause == CauseUncertain && r.judgement == notJudged
 }
 
 // storeDecided reports whether the result rests on state that the store saw after the run, such as

@@ -20,8 +20,9 @@ import (
 //  3. Create. [transaction.create] stores the effects and the key's inbox record in one atomic
 //     write. If the record exists, nothing is stored, and the store returns that record. In Cosmos
 //     DB this is the 409.
-//  4. Judge. [transaction.writeAndJudge] compares an existing record with the message: see [Judge].
-//     Equal content is a duplicate, and other content is a conflict.
+//  4. Judge. [incomingMessage.judge], in incoming_message.go, has [Judge] compare an existing record
+//     with the message. Equal content is a duplicate, and other content is a conflict, whose
+//     description comes from deadletter.go.
 //  5. Settle. Package consumer completes a message that is created or a duplicate, and dead-letters
 //     a conflict: see the end of [transaction.pass].
 //
@@ -304,7 +305,7 @@ func (t *transaction) create(ctx context.Context, g consumer.Gate) *result {
 		return t.commitOpenTx(ctx, g)
 	}
 
-	u.validated = false // that was about an earlier write
+	u.validated = false // any earlier check of the reads was for an earlier write
 	res := t.withStore(ctx, g, t.writeAndJudge)
 
 	// Detour, validation of reads: if the write has failed, and the run read or changed documents.

@@ -97,7 +97,8 @@ func (t *transaction) givesUp(res *result) bool {
 		return true
 	}
 
-	retried := res.handlerRetries() || res.cause == CauseStateMoved || res.cause == CauseUncertain && res.judgement == 0
+	retried := res.handlerRetries() || res.cause == CauseStateMoved ||
+		res.cause == CauseUncertain && res.judgement == notJudged
 	lastDelivery := int64(t.message.DeliveryCount) >= int64(t.pipeline.config.MaxDeliveryCount)
 	return retried && lastDelivery
 }

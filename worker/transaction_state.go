@@ -13,8 +13,8 @@ import (
 // So the stage records exactly what the previous pass has left, and each new run or claim gets a
 // new attempt ID, by which it tells its own record from an earlier one.
 //
-// No other file assigns the stage, the run, the lease, the attempt ID or the commit's claim, and a
-// test checks that.
+// Once a transaction is admitted, no other file changes its stage, run, lease, attempt ID or claim,
+// except in a copy. A test checks that.
 
 // A stage says whether a transaction has a claim, a run and a commit, and thus where its next pass
 // begins. It does not say how a pass has ended: a committed message keeps its stage, and makes no

@@ -68,7 +68,8 @@ func (d *delivery) process(ctx context.Context) policy.Action {
 	ctx, d.job = d.c.engine.Begin(ctx, d.message, d.c.flow.InFlight())
 	action := d.processLocked(ctx)
 
-	// These results need no commit, so a new process must not wait for one to receive more.
+	// A new process receives one message at a time until its first commit. These results need no
+	// commit, so they must not hold it back.
 	switch d.job.Status().Cause {
 	case policy.CauseIgnored, policy.CauseRefused, policy.CauseRejected:
 		d.resources.WithoutStore()
@@ -294,8 +295,8 @@ func (d *delivery) lockExpiredOnArrival(ctx context.Context) bool {
 	return d.lock.left() == 0
 }
 
-// admit has the engine derive the message's key and content. It returns false if the message
-// already has a result, such as a refusal, and so needs no pass.
+// admit has the engine derive the message's key and content hash. It returns false if the
+// message already has a result, such as a refusal, and so needs no pass.
 func (d *delivery) admit(ctx context.Context) bool {
 	if err := d.crashes.begin(ctx); err != nil {
 		d.job.Interrupt(err)

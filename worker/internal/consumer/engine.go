@@ -40,14 +40,15 @@ type Engine interface {
 // A Job is the engine's work on one delivery. One goroutine uses it at a time, and calls the
 // methods roughly in this order.
 type Job interface {
-	// Admit derives the message's key and content, or refuses it. It is called again after Drop.
-	// lockedAt is when the message or its session was locked, and thus when every earlier delivery
-	// had ended.
+	// Admit derives the message's key, partition and content hash, or refuses it. It is called again
+	// after Drop. lockedAt is when the message or its session was locked, and thus when every earlier
+	// delivery had ended.
 	Admit(m *azservicebus.ReceivedMessage, lockedAt time.Time)
 	// Recheck says that another delivery may have committed the message, whatever its delivery
 	// count shows. The next pass finds out before it runs the handler.
 	Recheck()
-	// Pass makes one attempt to commit the message, and continues where the previous one ended.
+	// Pass takes the message as far towards its commit as it can without waiting for a retry. It
+	// continues where the previous pass ended.
 	Pass(ctx context.Context, g Gate)
 	// Interrupt records why there is no next pass: a [*NotStarted], or the cause of a context.
 	Interrupt(err error)

@@ -1,7 +1,7 @@
 # Also builds without BuildKit (older docker, podman, buildah), so it uses no cache mounts, heredocs
 # or syntax directive. With BuildKit the compiler runs natively and cross-compiles; elsewhere
 # BUILDPLATFORM is unset. ACR Tasks (az acr build) does not support the --platform flag: see
-# docs/operations/deploy.md for a command that removes it.
+# docs/operations/deploy-other.md for a command that removes it.
 #
 # To build another program: --build-arg PACKAGE=./cmd/payments --build-arg TITLE=payments.
 #

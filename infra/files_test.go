@@ -136,7 +136,7 @@ func TestDockerfile_NeedsNoBuildKit(t *testing.T) {
 func TestDockerfile_FitsACRTasks(t *testing.T) {
 	command := regexp.MustCompile(
 		`(?m)^ *sed 's/(\^FROM [^/]+)/FROM /' Dockerfile > Dockerfile\.acr\n *az acr build .* -f Dockerfile\.acr .*$`)
-	m := command.FindStringSubmatch(read(t, "../docs/operations/deploy.md"))
+	m := command.FindStringSubmatch(read(t, "../docs/operations/deploy-other.md"))
 	require.NotNil(t, m)
 
 	content := regexp.MustCompile("(?m)"+m[1]).ReplaceAllString(read(t, "../Dockerfile"), "FROM ")

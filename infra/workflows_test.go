@@ -80,5 +80,7 @@ func TestAzd_VersionCanSetUpWorkflow(t *testing.T) {
 
 	page := read(t, "../docs/operations/deploy.md")
 	require.Contains(t, page, "Requires azd "+m[1])
-	require.NotContains(t, page, "$AZURE_ENV_NAME", "azd does not export it to the shell")
+
+	both := page + read(t, "../docs/operations/deploy-other.md")
+	require.NotContains(t, both, "$AZURE_ENV_NAME", "azd does not export it to the shell")
 }

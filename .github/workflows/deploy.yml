@@ -1,5 +1,5 @@
 # Deploys the settings in infra/environments/$AZURE_ENV_NAME.env with a federated identity.
-# Setup: docs/operations/deploy.md#from-github-actions
+# Setup: docs/operations/deploy-other.md#from-github-actions
 name: deploy
 on: workflow_dispatch
 permissions:

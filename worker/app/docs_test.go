@@ -70,6 +70,7 @@ func TestDocs_CommandsParse(t *testing.T) {
 	for page, atLeast := range map[string]int{
 		"README.md":                          8,
 		"docs/operations/deploy.md":          7,
+		"docs/operations/deploy-other.md":    1,
 		"docs/operations/deploy-postgres.md": 1,
 		"docs/operations/on-call.md":         3,
 		"docs/operations/verify.md":          3,

@@ -73,6 +73,7 @@ func TestDocs_CommandsParse(t *testing.T) {
 		"docs/operations/deploy-other.md":    1,
 		"docs/operations/deploy-postgres.md": 1,
 		"docs/operations/on-call.md":         3,
+		"docs/operations/recovery.md":        2,
 		"docs/operations/verify.md":          3,
 	} {
 		text, err := os.ReadFile(filepath.Join("..", "..", page))

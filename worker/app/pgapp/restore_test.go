@@ -17,10 +17,10 @@ import (
 // listLost runs the commands of the manual, and returns their rows by message ID.
 func listLost(t *testing.T, former, restored string) map[string][]string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/operations/on-call.md")
+	page, err := os.ReadFile("../../../docs/operations/recovery.md")
 	require.NoError(t, err)
 
-	_, script, _ := strings.Cut(string(page), "### PostgreSQL is restored from a backup")
+	_, script, _ := strings.Cut(string(page), "## PostgreSQL is restored from a backup")
 	_, script, _ = strings.Cut(script, "```sh\n")
 	script, _, _ = strings.Cut(script, "```")
 

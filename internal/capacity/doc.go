@@ -1,6 +1,5 @@
 // Package capacity estimates resources, bottleneck and cost for a message rate, for the capacity
-// command. All functions are pure. The model is tested against a fleet simulation in
-// worker/internal/breaker and against measurements in testenv/bench.
+// command. All functions are pure.
 //
 // Below, handler, store and broker are the mean durations of a handler's work, a store request and
 // a round trip to Service Bus. The other inputs are fields of [Load]. Each constant is declared in
@@ -53,4 +52,25 @@
 // size of the queue, and the outbox sweep, which is one query per physical partition, replica and
 // minute. It also omits sessions, which process one message at a time and each add an accept and a
 // close.
+//
+// # Accuracy
+//
+// Tests in testenv/bench compare the model with the worker on the emulators, in simulated time:
+//
+//   - The number and size of writes agree within 1%. The emulator's charges use the same formula,
+//     so this says nothing about Azure's.
+//   - Storage agrees within 3%.
+//   - The rate of a replica with 4 to 24 slots agrees within 10%. Without receiving ahead, the
+//     prediction may be up to 25% too low.
+//
+// The throttling tests of package worker show that one or ten replicas, with or without claims, come
+// within 10% of the rate that a throttled store allows.
+//
+// Tests in worker/internal/breaker compare the model with a simulated fleet:
+//
+//   - The rate of 20 to 3,000 replicas agrees within 6%, or within 12% at the bound of six messages
+//     per slot.
+//   - Slot utilization and the rate with a hot key agree within 5%. That fleet has no pacer, so its
+//     hot key shows only the rate that a partition can sustain.
+//   - Scaling out from zero agrees within one poll, and its backlog within 25%.
 package capacity

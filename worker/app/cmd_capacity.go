@@ -40,7 +40,18 @@ func newCapacity(h driver.Host) *cobra.Command {
 		Args:  cobra.NoArgs,
 		Long: `Estimate the replicas, Service Bus capacity and Cosmos DB throughput for a message rate,
 name the bottleneck and suggest template settings. With --prices, also estimate the monthly cost.
-It works offline. docs/operations/capacity.md explains the model and how to calibrate it.
+It works offline. docs/operations/capacity.md shows how to calibrate it.
+
+The table has a row for each resource:
+
+  DEMAND     usage at the peak
+  CAPACITY   limit of one replica, app, namespace, container, partition or key
+  COUNT      how many of those are needed to stay within the target utilization (--fill)
+  USED       their utilization at the peak
+  RATE EACH  message rate at which one of them reaches the target utilization
+
+The capacities are Azure's limits. Replicas and partitions scale out automatically, so they are
+never reported as the bottleneck.
 
 Exit codes: 0 on success, 2 for an invalid flag.`,
 		Example: strings.ReplaceAll(

@@ -97,9 +97,9 @@ error and are reported here. docs/reference/emulators.md lists the tested SDKs a
 The broker's duplicate detection drops a message that reuses an ID, whatever its content. Each drop is reported
 here. With --no-duplicate-detection, every copy reaches the worker.
 
-With --state, messages and documents survive a restart. Otherwise they are kept only in memory.
+With --store postgres, a real PostgreSQL server on a free loopback port takes the place of Cosmos DB.
 
-With --store postgres, a real PostgreSQL server on a free loopback port takes the place of Cosmos DB.`,
+` + stateHelp,
 		Example: `  devenv --config Config.json
   devenv --state devenv.state
   devenv --topic order-events:billing,shipping+sessions

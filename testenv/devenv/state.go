@@ -17,6 +17,27 @@ import (
 // saveInterval is the shortest time between two saves.
 const saveInterval = 200 * time.Millisecond
 
+const stateHelp = `Data is kept only in memory, unless --state names a file.
+That file keeps messages with their sequence numbers and delivery counts, session state, the history of duplicate
+detection, documents with their ETags, and whatever clients created. It holds up to 256 MiB, and is not encrypted.
+Locks end when devenv stops, without using a delivery. Schedules and times to live keep running.
+
+The file is saved on exit and about 200 ms after a change, or less often if it is large. After a crash, both
+emulators return to the moment of the last save. A message that was completed since then is back in its queue
+and its commit is undone, and one that was sent since then is lost. If the save on exit fails, the exit code is 1.
+
+You can change the flags between runs:
+
+  - A new queue, topic, subscription or container starts empty. One that is no longer declared stays until a
+    client deletes it.
+  - Declared settings replace those that a client has set, but messages keep their expiry. A subscription keeps
+    the rules that clients have set, unless its rules in --config have changed.
+  - A partition key, a unique key or +sessions can change only while the container or entity is empty. An empty
+    queue can become a topic, but a topic cannot become a queue.
+  - --seed skips a container that has saved documents.
+
+If the file does not fit the flags, is damaged or is in use, devenv leaves it unchanged and exits with 2.`
+
 var errStateInUse = errors.New("another devenv is using it; stop that one, or name another file")
 
 // A stateFile is the file of --state, locked for this process.

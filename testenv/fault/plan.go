@@ -4,6 +4,10 @@
 // after each operation and apply the [Action] it returns. Production code has no fault hooks. A
 // Plan is safe for concurrent use, and a nil *Plan injects nothing.
 //
+// This rule commits a document and then loses the response:
+//
+//	fault.On(history.CreateDocument).Key("1042").After(fault.DropReply())
+//
 // Rules are tried in the order in which they were added, and the first that applies wins. Every
 // rule counts each point it matches, even if an earlier rule wins there.
 package fault

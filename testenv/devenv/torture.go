@@ -62,8 +62,9 @@ is also 1 if an invariant had nothing to check.
 
 With --store postgres, the billing example gets such orders, half of them for three customers.
 Workers are killed and frozen, connections are cut during COMMIT, the server crashes, and its
-synchronous standby stalls and is promoted. Faults go on past the time until each kind has struck.
-The audit compares the example's tables and events with what was sent.
+synchronous standby stalls and is promoted. If a kind of fault has not occurred in time, faults go
+on for up to two more minutes, after which the run fails. The audit compares the example's tables and
+events with what was sent.
 
 The seed determines messages, faults and kills but not process scheduling, so two runs with one
 seed are similar, not identical.`,

@@ -15,6 +15,9 @@ import (
 const storeTimeout = time.Second
 
 // A postgresTrial runs the billing example on PostgreSQL, and audits its tables and events.
+//
+// The workers' role has synchronous_commit=off, which the store must override. The queue allows 50
+// deliveries, because kills and outages follow each other.
 type postgresTrial struct {
 	*round
 	orders *billingStream

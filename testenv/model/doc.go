@@ -7,6 +7,46 @@
 //
 // The history of a run is judged twice, by code that shares nothing with the engine.
 //
+// # Scenarios
+//
+// The programs use:
+//
+//   - Typed handlers; Read, ReadUnprotected, Query, and Load and Save with undeclared members and
+//     arrays; every kind of change.
+//   - Outgoing and scheduled messages, replies and their replay, and timeouts that go to the
+//     program's own queue.
+//   - Idempotency keys, reconcilers, and a rejection after a charge.
+//   - Once steps that fail, hang, time out, lose their connection, take seconds, nest, run
+//     concurrently, fall back or are skipped.
+//   - One run that takes minutes, also while its copies arrive.
+//
+// The traffic has:
+//
+//   - Messages, and sessions that continue or stop at a dead letter.
+//   - Requests through workerhttp with retries on any replica, and a request that cannot be stored.
+//   - Duplicates, and keys that are reused with other content or in another partition.
+//   - A time to live that ends during a wait.
+//   - A rush from a distant broker, which is received ahead.
+//   - A message that kills the process before, in or after a call, or in a reconciler, also in a
+//     session.
+//
+// The world has:
+//
+//   - Default and shared partitions; embedded and separate inbox records, also mixed with
+//     WithoutRecord.
+//   - Lost responses, late writes, and outages of up to 35 minutes, also at the moment of a charge.
+//   - Kills, graceful stops under load, and a hung dependency beside healthy routes.
+//   - Duplicate detection, expiry of documents and records, and replicas with different opt-ins.
+//   - Manifest migrations of the consumer, key and partition, also with calls in doubt, and dead
+//     letters and requests that outlast their overlap.
+//   - An operator who reprocesses, resolves, resubmits, edits, imports, discards, restores, lists
+//     and closes claims, and erases.
+//
+// In a third of the scenarios, replicas are whole programs: the run command of package app, with
+// its settings, its HTTP server and its order of stopping. The others are built from worker and
+// workerhttp, and only they get concurrent requests with one key. The operator is built from the
+// packages behind the commands. docs/contributing/tests.md lists what is not generated.
+//
 // # Safety
 //
 // The oracle knows the handlers, their deployment and the history, but not the scenario's faults.

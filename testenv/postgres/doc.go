@@ -7,6 +7,9 @@
 //	server.Crash()
 //	err = server.Restart(t.Context())
 //
+// It can also stall and promote a synchronous standby. Its [Proxy] adds latency, and drops or
+// delays a COMMIT or loses its response.
+//
 // The programs are those of an installed PostgreSQL 15 or later. Without one, a build with a pinned
 // checksum is downloaded from Maven Central into the user's cache directory. POSTGRES_TEST_BIN
 // selects a directory of programs or "download", and POSTGRES_TEST_MIRROR replaces Maven Central.

@@ -87,7 +87,7 @@ func TestTable(t *testing.T) {
 	if selected(t, "memory", true) {
 		t.Run("memory", measureMemory)
 	} else if rows == 0 {
-		t.Fatalf("no workload matches %q; docs/contributing/benchmarks.md lists them", *selection)
+		t.Fatalf("no workload matches %q; see docs/contributing/benchmarks.md", *selection)
 	}
 	fmt.Println()
 }

@@ -63,8 +63,8 @@
 //   - The rate of a replica with 4 to 24 slots agrees within 10%. Without receiving ahead, the
 //     prediction may be up to 25% too low.
 //
-// The throttling tests of package worker show that one or ten replicas, with or without claims, come
-// within 10% of the rate that a throttled store allows.
+// The throttling tests of package worker show that one or ten replicas, with or without claims,
+// come within 10% of the rate that a throttled store allows.
 //
 // Tests in worker/internal/breaker compare the model with a simulated fleet:
 //

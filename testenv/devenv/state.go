@@ -18,6 +18,7 @@ import (
 const saveInterval = 200 * time.Millisecond
 
 const stateHelp = `Data is kept only in memory, unless --state names a file.
+
 That file keeps messages with their sequence numbers and delivery counts, session state, the history of duplicate
 detection, documents with their ETags, and whatever clients created. It holds up to 256 MiB, and is not encrypted.
 Locks end when devenv stops, without using a delivery. Schedules and times to live keep running.

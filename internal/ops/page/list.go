@@ -109,7 +109,7 @@ func (s *sourcePages) addRow(p *listPage, item review.Item) {
 		}
 	}
 
-	row := listRow{Digest: item.Digest(), Subject: l.Subject(), Notices: review.Notices(l, s.Settings(), now)}
+	row := listRow{Digest: item.Digest(), Subject: item.Subject(), Notices: review.Notices(l, s.Settings(), now)}
 	if !item.NamedByVerdict() {
 		row.Cause = row.Reason
 	}

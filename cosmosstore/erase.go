@@ -286,7 +286,7 @@ func (k *keyErasure) eraseRecord(stored json.RawMessage, written time.Time, sepa
 	delete(request, "outcomeText")
 	delete(request, memberBody)
 
-	operation := erasable.Lineage(request)
+	operation, subject := erasable.Lineage(request)
 	results := request.eraseSteps()
 	if claim := valueOf[document](request[memberClaim]); claim != nil {
 		results += claim.eraseSteps()
@@ -296,8 +296,9 @@ func (k *keyErasure) eraseRecord(stored json.RawMessage, written time.Time, sepa
 	k.Outcome = k.Outcome || outcome != nil
 	k.Body = k.Body || body
 	k.Operation = k.Operation || operation
+	k.Subject = k.Subject || subject
 	k.StepResults = max(k.StepResults, results)
-	changed := outcome != nil || body || operation || results > 0
+	changed := outcome != nil || body || operation || subject || results > 0
 
 	// A released claim counts as no record, so it gets no mark.
 	if stringOf(request[memberState]) == stateClaimed {

@@ -60,7 +60,7 @@ func scanHeld(row pgx.Row) (heldRow, error) {
 		return h, nil
 	}
 
-	h.Operation = erasable.Lineage(members)
+	h.Operation, h.Subject = erasable.Lineage(members)
 	if members["steps"] != nil {
 		members["steps"], h.StepResults = erasable.Steps(members["steps"])
 	}

@@ -73,6 +73,9 @@ func (a *incomingMessage) setRoute(path route) {
 
 	a.path = path
 	a.commit.Route, a.route = path.recorded()
+	if a.route != "" { // the type tells operators what the message is
+		a.commit.Lineage.Subject = ""
+	}
 	if a.sent.hash != "" {
 		a.commit.Route[sourceSent] = a.sent.hash
 	}

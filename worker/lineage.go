@@ -29,6 +29,9 @@ const (
 type Lineage struct {
 	// Operation is [Request.Operation] without any query string.
 	Operation string `json:"operation,omitempty"`
+	// Subject is the first 128 bytes of [Message.Subject]. It is empty for a request, and if
+	// [Commit.Route] has the message's type.
+	Subject string `json:"subject,omitempty"`
 	// Cause is the record that sent the message, according to the message.
 	Cause RecordLocation `json:"cause,omitzero"`
 	// Sent lists the first 100 of [Commit.Messages], and Unlisted counts the rest. They apply only
@@ -39,7 +42,7 @@ type Lineage struct {
 
 // IsZero reports whether there is nothing to store.
 func (l Lineage) IsZero() bool {
-	return l.Operation == "" && l.Cause == RecordLocation{} && len(l.Sent) == 0
+	return l.Operation == "" && l.Subject == "" && l.Cause == RecordLocation{} && len(l.Sent) == 0
 }
 
 // A RecordLocation is where an inbox record is stored. An empty Partition means DocumentID.
@@ -63,11 +66,11 @@ type SentMessage struct {
 	Receivers map[string]RecordLocation `json:"receivers,omitempty"`
 }
 
-// originOf returns the lineage that says where a message or a request came from.
+// originOf returns the lineage that says what a message or a request is, and where it came from.
 func originOf(m *Message, request bool) Lineage {
 	if !request {
 		id, partition := causelink.Read(m.MessageID, m.ApplicationProperties)
-		return Lineage{Cause: RecordLocation{id, partition}}
+		return Lineage{Subject: textfmt.Clip(m.Subject, maxLabel), Cause: RecordLocation{id, partition}}
 	}
 
 	operation := m.Subject

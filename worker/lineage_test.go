@@ -58,6 +58,22 @@ func forwarding(_ context.Context, m worker.Message) (worker.Effects, error) {
 	return worker.Effects{}.Send(next), nil
 }
 
+func TestLineage_HasTheSubjectUnlessARouterGivesTheType(t *testing.T) {
+	t.Parallel()
+	subject := strings.Repeat("s", 200)
+	plain := worker.HandlerFunc(forwarding)
+	routed := worker.Route(worker.BySubject, map[string]worker.Handler{subject: plain}, worker.RejectUnknown)
+
+	for want, handler := range map[string]worker.Handler{subject[:128]: plain, "": routed} {
+		withLineageBank(t, func(b *bank, _ *sentMessages) {
+			m := bankMessage("m", `{}`)
+			m.Subject = &subject
+			require.Equal(b, worker.Created, b.replica(handler).Process(b.Context(), m).Judgement)
+			require.Equal(b, want, b.record("p", "m").Lineage.Subject)
+		})
+	}
+}
+
 func TestLineage_LinksEachRecordToItsOwnCause(t *testing.T) {
 	t.Parallel()
 

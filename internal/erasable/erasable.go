@@ -60,8 +60,10 @@ type Holding struct {
 	StepResults int  `json:"stepResults,omitempty"`
 	Body        bool `json:"body,omitempty"`
 	Replies     bool `json:"replies,omitempty"`
-	// Operation is true if the lineage has a request's operation.
+	// Operation is true if the lineage has a request's operation, and Subject if it has a message's
+	// subject.
 	Operation bool `json:"operation,omitempty"`
+	Subject   bool `json:"subject,omitempty"`
 	// Released is true for a released claim in a store that has kept bodies in those.
 	Released bool `json:"-"`
 	// Unmarked is true if a record still has to be marked as erased.
@@ -79,27 +81,33 @@ type Holding struct {
 
 // Erasable reports whether an erasure would change anything.
 func (h Holding) Erasable() bool {
-	return h.Outcome || h.StepResults > 0 || h.Body || h.Replies || h.Operation || h.Unmarked
+	return h.Outcome || h.StepResults > 0 || h.Body || h.Replies || h.Operation || h.Subject || h.Unmarked
 }
 
 // Blocked reports whether the key must not be erased. A pending claim needs its steps' results and
 // an unsent outbox its messages, and an unknown format may have content anywhere.
 func (h Holding) Blocked() bool { return h.Claim || h.Unsent || h.Unknown != "" }
 
-// Lineage removes a request's operation from the members of a stored record, and reports whether
-// there was one. A repeat is compared with the hash in the record's route.
-func Lineage(record map[string]json.RawMessage) (removed bool) {
+// Lineage removes a request's operation and a message's subject from the members of a stored record,
+// and reports which it had. A repeated request is compared with the hash in the record's route.
+func Lineage(record map[string]json.RawMessage) (operation, subject bool) {
 	var lineage map[string]json.RawMessage
-	if json.Unmarshal(record["lineage"], &lineage) != nil || lineage["operation"] == nil {
-		return false
+	if json.Unmarshal(record["lineage"], &lineage) != nil {
+		return false, false
+	}
+
+	operation, subject = lineage["operation"] != nil, lineage["subject"] != nil
+	if !operation && !subject {
+		return false, false
 	}
 
 	delete(lineage, "operation")
+	delete(lineage, "subject")
 	record["lineage"], _ = json.Marshal(lineage) //nolint:errchkjson // each member has just been decoded
 	if len(lineage) == 0 {
 		delete(record, "lineage")
 	}
-	return true
+	return operation, subject
 }
 
 // bareResponse matches the outcome that package workerhttp stores for a status without content.

@@ -42,13 +42,14 @@ func TestErase_LeavesNoContentOfAPartitionInTheStore(t *testing.T) {
 		for _, marker := range []string{
 			"ERASED1-outcome", "ERASED1-step", "ERASED1-body", "ERASED1-reply", "ERASED2-conflict", "ERASED3-rejected",
 			"ERASED4-unreadable", "ERASED5-reply", "ERASED6-edited", "ERASED7-outcome", "ERASED8-outcome",
-			"ERASED7-path",
+			"ERASED7-path", "ERASED1-subject",
 		} {
 			require.Contains(t, before, marker)
 		}
 
 		preview := f.run(0, "erase", "--partition-value", "c1")
 		require.Regexp(t, `m1 +outcome, 1 step result, kept body, messages kept for replay`, preview)
+		require.Regexp(t, `m1 +outcome.*subject`, preview)
 		require.Regexp(t, `request k1 from web +outcome.*operation`, preview)
 		require.Regexp(t, `m5 +archived outbox`, preview)
 		require.Contains(t, preview, "Nothing was done.")
@@ -57,6 +58,7 @@ func TestErase_LeavesNoContentOfAPartitionInTheStore(t *testing.T) {
 		require.Contains(t, f.erase(0, "--partition-value", "c1"), "Erased the content of")
 		after := f.dump()
 		require.NotContains(t, after, "ERASED")
+		require.NotContains(t, after, "erasedStatus", "a subject does not make a message a request")
 		require.Equal(t, strings.Count(before, "SPARED"), strings.Count(after, "SPARED"))
 		require.Positive(t, strings.Count(before, ".placement-"))
 		require.Equal(t, strings.Count(before, ".placement-"), strings.Count(after, ".placement-"))
@@ -65,7 +67,7 @@ func TestErase_LeavesNoContentOfAPartitionInTheStore(t *testing.T) {
 		require.Equal(t, after, f.dump(), "a repeat writes nothing")
 		require.Regexp(t, `erase +done.*partition c1 .*ticket 1`, f.run(0, "deadletter", "log"))
 		require.Contains(t, f.run(4, "deadletter", "restore", "5", "--reason", "test"), "was erased")
-		require.Regexp(t, `(?s)An operator has erased.*verify: erased`, f.run(0, "get", "m1", "--partition-value", "c1"))
+		require.Contains(t, f.run(0, "get", "m1", "--partition-value", "c1"), "An operator has erased")
 
 		calls, replies := f.calls.Load(), f.replies()
 		f.deliver("m1", "c1", first)

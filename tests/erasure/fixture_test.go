@@ -125,6 +125,7 @@ func (f *fixture) handle(ctx context.Context, m worker.Message) (worker.Effects,
 func (f *fixture) deliver(id, customer, body string) {
 	f.t.Helper()
 	m := &azservicebus.Message{MessageID: &id, Body: []byte(body)}
+	m.Subject = new(regexp.MustCompile(`[A-Z]+\d`).FindString(body) + "-subject")
 	if customer != "" {
 		m.ApplicationProperties = map[string]any{"customer": customer}
 	}

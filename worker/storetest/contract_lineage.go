@@ -14,6 +14,7 @@ func keepsLineage(f *fixture) {
 	c.SessionID = "east"
 	c.Lineage = worker.Lineage{
 		Operation: "POST /orders",
+		Subject:   "OrderPlaced",
 		Cause:     worker.RecordLocation{DocumentID: "1042", Partition: `["contoso",42]`},
 		Sent: []worker.SentMessage{{
 			Name:        "timeout",

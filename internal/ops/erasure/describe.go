@@ -177,6 +177,7 @@ func contentOf(h erasable.Holding) string {
 	add(h.StepResults > 0, count(h.StepResults, "step result"))
 	add(h.Body, "kept body")
 	add(h.Operation, "operation")
+	add(h.Subject, "subject")
 	add(h.Replies, "messages kept for replay")
 	add(len(parts) == 0, "no content; the record is only marked")
 

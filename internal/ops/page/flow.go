@@ -1,8 +1,6 @@
 package page
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 	"net/url"
 	"slices"
@@ -48,37 +46,39 @@ type nodeView struct {
 	// Role says how the node relates to the record, unless it is an effect.
 	Role    string
 	Current bool
-	Badge   badge
+	Badge   *badge
 	// Lookup and DeadLetterPath are links.
 	Lookup, DeadLetterPath string
 	Effects                []nodeView
 }
 
-// of returns the flow of a trace's record, or nil if there is nothing to show. It adds the flow's
-// remark to the trace.
-func (f flows) of(ctx context.Context, src *sourcePages, trace *timeline.Trace) *flowView {
-	flow := f.follower.Follow(ctx, src.Name, trace.Record)
+// viewOf returns nil for a nil flow. finished is [timeline.Finished] for the whole answer.
+func (f flows) viewOf(flow *timeline.Flow, finished bool) *flowView {
 	if flow == nil {
 		return nil
 	}
-	trace.AddFollowUps(flow)
 
-	v := &flowView{Record: f.view(flow.Record), Gaps: flow.Gaps}
+	// The heading has the record's state.
+	v := &flowView{Record: f.view(flow.Record, finished), Gaps: flow.Gaps}
 	v.Record.Current = true
 	v.Record.Role = "This record"
 	v.Record.Lookup = ""
+	v.Record.Badge = nil
 
 	for _, n := range flow.Causes {
-		cause := f.view(n)
+		cause := f.view(n, finished)
 		cause.Role = "Cause"
+		if n.State != timeline.StageUnconfirmed { // its state depends on follow-ups that this flow leaves out
+			cause.Badge = nil
+		}
 		v.Causes = append(v.Causes, cause)
 	}
 	return v
 }
 
-func (f flows) view(n *timeline.FlowNode) nodeView {
+func (f flows) view(n *timeline.FlowNode, finished bool) nodeView {
 	v := nodeView{FlowNode: n, Lookup: "/lookup?" + url.Values{"key": {n.MessageID}}.Encode()}
-	v.Badge = badge{cmp.Or(n.Verdict, n.State), n.Remark}
+	v.Badge = &badge{n.Shown(), finished}
 
 	sources := f.server.sources
 	if i := slices.IndexFunc(sources, func(s *sourcePages) bool { return s.Name == n.Source }); i >= 0 && n.Local {
@@ -91,7 +91,7 @@ func (f flows) view(n *timeline.FlowNode) nodeView {
 	}
 
 	for _, sent := range n.Sent {
-		v.Effects = append(v.Effects, f.view(sent))
+		v.Effects = append(v.Effects, f.view(sent, finished))
 	}
 	return v
 }

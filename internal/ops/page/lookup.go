@@ -40,40 +40,32 @@ type lookupResult struct {
 	timeline.Trace
 	Source   *sourcePages
 	Document string
+	Badges   []badge
 	Flow     *flowView
+	flow     *timeline.Flow
 	// Listing is set instead of the trace for a source of a partition.
 	Listing *timeline.Listing
 }
 
-// A badge names a state. A commit with a remark is not shown as a success.
+// A badge names a state.
 type badge struct {
-	State  timeline.Stage
-	Remark timeline.Remark
+	timeline.State
+
+	// Done is true if nothing in the answer is unfinished.
+	Done bool
 }
 
-// Badges returns the trace's status, with each dead letter under the name of its verdict.
-func (r lookupResult) Badges() (badges []badge) {
-	add := func(b badge) {
-		if !slices.Contains(badges, b) {
-			badges = append(badges, b)
-		}
+// Class returns the badge's style. Only a plain commit in a finished answer is green.
+func (b badge) Class() string {
+	switch {
+	case b.Done && b.Worked():
+		return "committed"
+	case b.Remark != "":
+		return "remarked"
+	case slices.Contains([]timeline.Stage{"committed", "already-applied", "stale"}, b.Stage): // green elsewhere
+		return "neutral"
 	}
-
-	for _, stage := range r.Status {
-		switch stage {
-		case timeline.StageCommitted:
-			add(badge{stage, r.Remark})
-		case timeline.StageDeadLettered:
-			for _, e := range r.Events {
-				if e.Stage == stage {
-					add(badge{State: cmp.Or(e.Verdict, stage)})
-				}
-			}
-		default:
-			add(badge{State: stage})
-		}
-	}
-	return badges
+	return string(b.Stage)
 }
 
 func (r lookupResult) found() bool { return len(r.Events) > 0 || len(r.Partitions) > 0 }
@@ -108,6 +100,10 @@ func (s *Server) lookup(w http.ResponseWriter, r *http.Request) error {
 	if p.Partitioned && (keyAlone || p.Key == "" && p.Partition != "") {
 		s.addHistory(r.Context(), &p)
 	}
+	if p.Listed == nil {
+		s.addDocumentHistory(r.Context(), &p)
+	}
+	p.addBadges()
 	p.Title = p.title()
 
 	return s.render(w, r, http.StatusOK, "lookup", frame{Title: "Look up a message", Section: "lookup", Page: p})
@@ -133,9 +129,31 @@ func (s *Server) traceKey(ctx context.Context, p lookupPage) []lookupResult {
 	})
 
 	for i := range results {
-		results[i].Flow = p.flows.of(ctx, results[i].Source, &results[i].Trace)
+		results[i].flow = p.flows.follower.FollowTrace(ctx, results[i].Source.Name, &results[i].Trace)
 	}
 	return results
+}
+
+// addBadges comes last, because any part of the answer can keep the results from being green.
+func (p *lookupPage) addBadges() {
+	var traces []timeline.Trace
+	for _, r := range p.Results {
+		traces = append(traces, r.Trace)
+	}
+
+	var listed *timeline.History
+	if p.Listed != nil {
+		listed = &p.Listed.History
+	}
+	finished := timeline.Finished(traces, listed)
+
+	for i := range p.Results {
+		r := &p.Results[i]
+		for _, state := range r.States() {
+			r.Badges = append(r.Badges, badge{state, finished})
+		}
+		r.Flow = p.flows.viewOf(r.flow, finished)
+	}
 }
 
 func (p lookupPage) scanLimit() int {

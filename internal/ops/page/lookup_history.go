@@ -14,6 +14,8 @@ import (
 type partitionView struct {
 	timeline.History
 
+	// Document is the value that was looked up, if it is the ID of a document in the partition.
+	Document  string
 	Items     []entryView
 	NextPages []pageLink
 	// Sources are those in which the value is a partition.
@@ -51,12 +53,29 @@ func (s *Server) addHistory(ctx context.Context, p *lookupPage) {
 	isKey := slices.ContainsFunc(p.Results, lookupResult.Conclusive)
 	switch {
 	case p.Key == "", h.Found(), !isKey && len(h.Entries) > 0:
-		// A document that is named after its partition is no commit, and other gaps concern a key.
-		p.Results = slices.DeleteFunc(p.Results, func(r lookupResult) bool { return !r.Conclusive() })
-		p.Listed = s.viewOf(h, p.NewestFirst)
+		s.showHistory(p, h)
 	case !isKey && err == nil && len(p.Results) > 0:
 		p.Results[0].AddGaps(h)
 	}
+}
+
+// addDocumentHistory adds the partition of the document whose ID was looked up.
+func (s *Server) addDocumentHistory(ctx context.Context, p *lookupPage) {
+	q := worker.RecordQuery{Limit: timeline.DefaultListLimit, NewestFirst: p.NewestFirst}
+
+	for _, r := range p.Results {
+		if h, ok := p.flows.follower.DocumentHistory(ctx, r.Source.Name, r.Trace, q); ok {
+			s.showHistory(p, h)
+			p.Listed.Document = p.Key
+			return
+		}
+	}
+}
+
+// showHistory replaces the results that the history covers. Their gaps concern the value as a key.
+func (s *Server) showHistory(p *lookupPage, h timeline.History) {
+	p.Results = slices.DeleteFunc(p.Results, func(r lookupResult) bool { return h.Covers(r.Trace) })
+	p.Listed = s.viewOf(h, p.NewestFirst)
 }
 
 func (s *Server) viewOf(h timeline.History, newestFirst bool) *partitionView {
@@ -92,7 +111,7 @@ func (s *Server) viewOf(h timeline.History, newestFirst bool) *partitionView {
 }
 
 func (s *sourcePages) entryView(e timeline.Entry) entryView {
-	v := entryView{Entry: e, Badge: badge{e.State, e.Remark}, Base: s.Base}
+	v := entryView{Entry: e, Badge: badge{e.Shown(), e.Done}, Base: s.Base}
 	v.Claim = e.Claim && s.Claims != nil
 	if len(s.sources) > 1 {
 		v.Queue = s.Settings().Queue

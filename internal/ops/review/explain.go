@@ -7,9 +7,10 @@ import (
 	"github.com/orderworker/orderworker/internal/ops/queue"
 )
 
-// Explain returns the [State] of a dead letter and the reason for it, for a lookup.
-func (r *Reviewer) Explain(ctx context.Context, l *queue.Message) (state, why string) {
-	v := r.Examine(ctx, l).Verdict
+// Explain returns the [State] of a dead letter, the reason for it and [Item.Subject], for a lookup.
+func (r *Reviewer) Explain(ctx context.Context, l *queue.Message) (state, why, subject string) {
+	item := r.Examine(ctx, l)
+	v := item.Verdict
 
 	switch {
 	case v.State() == StateClaimInDoubt: // its caveat belongs with the advice on the dead letter's page
@@ -19,5 +20,5 @@ func (r *Reviewer) Explain(ctx context.Context, l *queue.Message) (state, why st
 	default:
 		why = v.Meaning()
 	}
-	return string(v.State()), strings.TrimSpace(why)
+	return string(v.State()), strings.TrimSpace(why), item.Subject()
 }

@@ -121,7 +121,7 @@ func (t Tracer) Backlog(ctx context.Context, limit int) (Backlog, error) {
 }
 
 // RetryTime says when a waiting message is retried. One that waits for a dependency is due as late as
-// possible, and is recalled as soon as a probe succeeds.
+// possible, and is retried earlier as soon as the dependency answers again.
 func RetryTime(r worker.Retry, format func(time.Time) string) string {
 	if r.Dependency == "" {
 		return "at " + format(r.Due)

@@ -3,8 +3,9 @@
 // A [Tracer] follows one key through the queues, the journal and the store. A [Follower] adds the
 // causes and effects of its record, and gathers the [History] of a partition.
 //
-// A lookup scans each queue once. A flow queries a source's journal only for the messages that it
-// has not found elsewhere.
+// The three views share one scan of each queue, and take a message's [State] from the same functions,
+// so they agree about it. A flow queries a source's journal only for the messages that it has not
+// found elsewhere, and for the commits that an operator may have made.
 //
 // Two kinds of ID do not lead to a key, so a lookup searches the newest records of the given
 // partition for them. One is the MessageId of a committed message whose key is another value. The

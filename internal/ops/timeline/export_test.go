@@ -1,4 +1,7 @@
 package timeline
 
-// MaxFlowReads is for the tests in timeline_test.
-const MaxFlowReads = maxFlowReads
+// These are for the tests in timeline_test.
+const (
+	MaxFlowReads = maxFlowReads
+	MaxKeptBytes = maxKeptBytes
+)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/orderworker/orderworker/internal/manifest"
-	"github.com/orderworker/orderworker/internal/ops/pending"
 	"github.com/orderworker/orderworker/internal/ops/source"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/identity"
@@ -77,6 +76,9 @@ type FlowNode struct {
 	Sent  []*FlowNode `json:"sent,omitempty"`
 	// Notes say what is missing before or after the node.
 	Notes []string `json:"notes,omitempty"`
+
+	// unfollowed is true if Sent leaves out a message that may be unfinished.
+	unfollowed bool
 }
 
 // A FlowStep is a call of [worker.Once]. Its state is done, in-progress or in-doubt.
@@ -94,8 +96,6 @@ type FlowSource struct {
 	Queue string
 	// Err is why the source could not be opened. It then has only a name and a queue.
 	Err error
-
-	scan *sharedScan
 }
 
 // consumes reports whether the source receives what is sent to a queue or topic.
@@ -122,11 +122,7 @@ type Follower struct {
 
 // Add adds a source. It returns a tracer whose scan of the queues the follower reuses.
 func (f *Follower) Add(s FlowSource) Tracer {
-	if s.Broker != nil {
-		s.scan = newSharedScan(s.Broker, s.Settings)
-		s.Broker = s.scan
-	}
-
+	s.scan = &scan{}
 	f.sources = append(f.sources, &s)
 	return s.Tracer
 }
@@ -221,7 +217,7 @@ type walk struct {
 	flow  *Flow
 	seen  map[recordKey]bool
 	nodes int
-	// vanished are the sent messages that only the journal can explain.
+	// vanished are the sent messages whose state the journal may change.
 	vanished []*effect
 	// failed holds the first error of each source's store, which is then left alone.
 	failed map[*FlowSource]error
@@ -314,7 +310,12 @@ func (w *walk) visit(n *FlowNode, s *FlowSource, at source.Location, r worker.Re
 	n.Operation = r.Lineage.Operation
 	n.CommittedAt = r.CommittedAt
 	n.Steps = stepsOf(r)
-	n.State, n.Remark, n.Detail = stateOf(r)
+	if n.To == "" { // an effect has the subject that its sender has listed
+		n.Subject = r.Lineage.Subject
+	}
+
+	state, why := stateOf(r)
+	n.State, n.Remark, n.Detail = state.Stage, state.Remark, why
 
 	key := recordKey{r.Program, at}
 	v := visited{node: n, source: s, at: at, record: r, again: w.seen[key]}
@@ -334,24 +335,6 @@ func (n *FlowNode) locate(s *FlowSource, at source.Location) {
 
 func (n *FlowNode) note(format string, args ...any) {
 	n.Notes = append(n.Notes, fmt.Sprintf(format, args...))
-}
-
-func stateOf(r worker.Record) (Stage, Remark, string) {
-	switch {
-	case r.Unknown != "":
-		return StageUnknownRecord, "", "This version cannot read the record: " + r.Unknown + "."
-	case r.Claim != nil && r.Claim.Over && r.InDoubt():
-		return StageInDoubt, "", pending.ClaimOf(r).CallInDoubt()
-	case pending.ClaimOf(r).Unfinished():
-		return StageUnfinished, "", pending.ClaimOf(r).Standing()
-	case r.Claim != nil:
-		return StageClaimed, "", "An attempt has claimed the key and has not committed."
-	case source.Abandoned(r):
-		return StageAbandoned, "", abandonedDetail
-	}
-
-	remark, why := remarkOn(r)
-	return StageCommitted, remark, why
 }
 
 // followCauses adds the records that led to v. A message can name any cause, so a cause counts as

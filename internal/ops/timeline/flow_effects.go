@@ -25,6 +25,8 @@ type effect struct {
 	// receiver is nil if no source consumes the destination.
 	receiver *FlowSource
 	outbox   outboxState
+	// closable is true if the receiver's commit may be that of an operator who closed its claim.
+	closable bool
 }
 
 // An outboxState is what a record's outbox says about its messages.
@@ -53,6 +55,7 @@ func (w *walk) followEffects(ctx context.Context, root visited) {
 			case depth == maxFlowDepth, depth > 0 && w.reads == maxFlowReads,
 				w.nodes+len(v.record.Lineage.Sent) > maxFlowNodes && depth > 0:
 				v.node.note("It sent further messages. Look it up to follow them.")
+				v.node.unfollowed = true
 			default:
 				next = append(next, w.addEffects(ctx, v)...)
 			}
@@ -78,6 +81,7 @@ func (w *walk) addEffects(ctx context.Context, v visited) (committed []visited) 
 	shown := sent[:min(len(sent), maxFlowNodes)]
 	if more := v.record.Lineage.Unlisted + len(sent) - len(shown); more > 0 {
 		v.node.note("It sent %d more that are not listed.", more)
+		v.node.unfollowed = true
 	}
 
 	for _, m := range shown {
@@ -91,7 +95,7 @@ func (w *walk) addEffects(ctx context.Context, v visited) (committed []visited) 
 			v.node.Sent = append(v.node.Sent, n)
 			w.nodes++
 
-			if found, ok := w.resolve(ctx, &effect{m, n, v, s, outbox}); ok {
+			if found, ok := w.resolve(ctx, &effect{SentMessage: m, node: n, sender: v, receiver: s, outbox: outbox}); ok {
 				committed = append(committed, found)
 			}
 		}
@@ -117,7 +121,7 @@ func (w *walk) resolve(ctx context.Context, e *effect) (visited, bool) {
 		return visited{}, false
 	}
 
-	seen := e.receiver.scan.look(ctx, e.MessageID, w.ScanLimit)
+	seen := e.receiver.look(ctx, e.MessageID, w.ScanLimit)
 	found, doubt := w.findReceived(ctx, e)
 	own := found.node != nil && found.record.MessageID == e.MessageID
 	if !sameEntity(e.receiver.Queue, e.To) {
@@ -126,18 +130,25 @@ func (w *walk) resolve(ctx context.Context, e *effect) (visited, bool) {
 
 	switch {
 	case own && found.record.Claim == nil:
-		if n.DeadLetter = seen.dead.sequence; n.DeadLetter != 0 {
-			n.Detail = strings.TrimSpace(n.Detail + " A copy of it is dead-lettered.")
+		if seen.dead != nil {
+			n.DeadLetter = seen.dead.Sequence
+			n.Detail = sentences(n.Detail, "A copy of it is dead-lettered.")
+		}
+		if e.closable = len(found.record.Steps) > 0 && !found.record.Outbox; e.closable {
+			w.vanished = append(w.vanished, e)
 		}
 		return found, true
-	case seen.dead.sequence != 0:
-		n.set(StageDeadLettered, "Reason: %s.", seen.dead.reason)
-		n.DeadLetter = seen.dead.sequence
-		e.explain(ctx)
-	case own && seen.queued.Stage != StageRetrying:
+	case seen.dead != nil:
+		dead := e.receiver.deadEvents(ctx, []*sighting{seen.dead})[0]
+		n.DeadLetter = dead.DeadLetter
+		if !own || !claimPrevails(n.State, dead.Shown().Stage) {
+			n.set(StageDeadLettered, "%s", dead.Detail)
+			n.Verdict = dead.Verdict
+		}
+	case own && (seen.queued.Stage == "" || claimPrevails(n.State, seen.queued.Stage)):
 		w.vanish(e, seen)
 	case seen.queued.Stage != "" && !e.scheduled():
-		n.set(seen.queued.Stage, "%s", seen.queued.Detail)
+		n.set(seen.queued.Shown().Stage, "%s", seen.queued.Detail)
 		n.DeadLetter = seen.queued.DeadLetter
 	case e.outbox.holds(e.MessageID):
 		e.setUnsent()
@@ -156,25 +167,10 @@ func (w *walk) resolve(ctx context.Context, e *effect) (visited, bool) {
 	return visited{}, false
 }
 
-// explain adds the verdict of a dead-lettered effect. The scan has not kept the message.
-func (e *effect) explain(ctx context.Context) {
-	if e.receiver.Explain == nil {
-		return
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
-	defer cancel()
-
-	page, err := e.receiver.scan.Broker.Peek(ctx, e.node.DeadLetter, 1)
-	if err == nil && len(page) > 0 && page[0].Sequence == e.node.DeadLetter {
-		e.node.Verdict, e.node.Detail = e.receiver.explain(ctx, page[0])
-	}
-}
-
 func sameEntity(a, b string) bool { return manifest.Source(a) == manifest.Source(b) }
 
 // vanish leaves a message that is in no queue to the journal.
-func (w *walk) vanish(e *effect, seen sighting) {
+func (w *walk) vanish(e *effect, seen whereabouts) {
 	if seen.queued.Stage == "" {
 		w.vanished = append(w.vanished, e)
 	}
@@ -197,7 +193,7 @@ func (w *walk) resolveExternal(e *effect) {
 	default:
 		e.node.set(StageSent, "%s", elsewhere)
 	}
-	w.vanish(e, sighting{})
+	w.vanish(e, whereabouts{})
 }
 
 func (n *FlowNode) set(state Stage, format string, args ...any) {
@@ -217,7 +213,7 @@ func (e *effect) setUnsent() {
 }
 
 // setMissing describes a message that was not found. doubt is why its record may have been missed.
-func (e *effect) setMissing(seen sighting, doubt string) {
+func (e *effect) setMissing(seen whereabouts, doubt string) {
 	const ignored = "A handler that ignores a message leaves no record."
 
 	var doubts []string

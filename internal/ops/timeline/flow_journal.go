@@ -28,7 +28,9 @@ func (w *walk) consultJournals(ctx context.Context) {
 
 	archives := map[string][]pending.OutgoingJSON{}
 	for _, e := range w.vanished {
-		if !e.explainByDeadLetter(actions[e.receiver]) {
+		if e.closable {
+			e.explainClosed(actions[e.receiver])
+		} else if !e.explainByDeadLetter(actions[e.receiver]) {
 			w.explainByOutbox(ctx, e, actions[e.sender.source], archives)
 		}
 	}
@@ -39,10 +41,16 @@ func (w *walk) actionsOn(ctx context.Context, s *FlowSource) []journal.Entry {
 	ids := map[string][]string{}
 	from := time.Now()
 	for _, e := range w.vanished {
-		if e.receiver == s {
+		switch {
+		case e.receiver != s:
+		case e.closable:
+			ids["documentId"] = append(ids["documentId"], e.node.DocumentID)
+		default:
 			ids["messageId"] = append(ids["messageId"], e.MessageID)
 		}
-		if id := e.sender.at.DocumentID; e.sender.source == s && !slices.Contains(ids["documentId"], id) {
+
+		id := e.sender.at.DocumentID
+		if e.sender.source == s && !e.closable && !slices.Contains(ids["documentId"], id) {
 			ids["documentId"] = append(ids["documentId"], id)
 		}
 		if at := e.sender.record.CommittedAt; at.Before(from) {
@@ -68,6 +76,18 @@ func (w *walk) actionsOn(ctx context.Context, s *FlowSource) []journal.Entry {
 	return actions
 }
 
+// explainClosed marks a commit that an operator has made by closing a claim.
+func (e *effect) explainClosed(actions []journal.Entry) {
+	n := e.node
+	if slices.ContainsFunc(actions, func(a journal.Entry) bool {
+		return a.DocumentID == n.DocumentID && source.MayBeSamePartition(a.Partition, n.Partition) &&
+			closes(a, n.CommittedAt)
+	}) {
+		n.Remark = RemarkClosed
+		n.Detail = closedDetail
+	}
+}
+
 // explainByDeadLetter reports whether the receiver's journal has an action on the message.
 func (e *effect) explainByDeadLetter(actions []journal.Entry) bool {
 	i := slices.IndexFunc(actions, func(a journal.Entry) bool { return a.MessageID == e.MessageID })
@@ -75,10 +95,12 @@ func (e *effect) explainByDeadLetter(actions []journal.Entry) bool {
 		return false
 	}
 
-	switch a := actions[i]; {
-	case a.Action == journal.Discard:
+	a := actions[i]
+	removed := !isClaim(e.node.State) || !claimPrevails(e.node.State, StageDiscarded)
+	switch {
+	case removed && a.Action == journal.Discard:
 		e.node.set(StageDiscarded, discardedDetail, a.Actor, a.Why)
-	case a.Moved():
+	case removed && a.Moved():
 		e.node.set(StageReplaced, replacedDetail, a.Actor, source.Readable(a.ReplacedBy), a.Why)
 		e.node.locate(e.receiver, source.Location{Partition: a.ReplacedIn, DocumentID: a.ReplacedBy})
 	default:
@@ -97,8 +119,7 @@ func (w *walk) explainByOutbox(
 		return (a.Action == journal.DiscardOutbox || a.Action == journal.RestoreOutbox) &&
 			a.DocumentID == at.DocumentID && source.MayBeSamePartition(a.Partition, at.Partition)
 	})
-	claimed := slices.Contains([]Stage{StageClaimed, StageInDoubt, StageUnfinished}, e.node.State)
-	if i < 0 || actions[i].Action == journal.RestoreOutbox || claimed {
+	if i < 0 || actions[i].Action == journal.RestoreOutbox || isClaim(e.node.State) {
 		return
 	}
 	a := actions[i]

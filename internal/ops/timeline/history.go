@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orderworker/orderworker/internal/ops/queue"
 	"github.com/orderworker/orderworker/internal/ops/source"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -37,6 +36,19 @@ type History struct {
 // Found reports whether anything is known to belong to the partition.
 func (h History) Found() bool {
 	return h.More() || slices.ContainsFunc(h.Entries, func(e Entry) bool { return !e.Uncertain })
+}
+
+// Covers reports whether a trace has found no message, and no document outside the partition.
+func (h History) Covers(t Trace) bool {
+	outside := func(partition string) bool {
+		for _, l := range h.Listings {
+			if l.Partition == partition {
+				return false
+			}
+		}
+		return true
+	}
+	return !t.Conclusive() && !slices.ContainsFunc(t.DocumentIn, outside)
 }
 
 // More reports whether a source has another page of records.
@@ -67,6 +79,8 @@ type Entry struct {
 	At       time.Time `json:"at,omitzero"`
 	Readable string    `json:"readable"`
 	Type     string    `json:"type,omitempty"`
+	// Subject is [worker.Lineage.Subject]. See [Entry.Label].
+	Subject string `json:"subject,omitempty"`
 
 	// State is a [Stage], or the verdict of a dead letter.
 	State  Stage  `json:"state"`
@@ -85,12 +99,19 @@ type Entry struct {
 	Partition string `json:"partition,omitempty"`
 	// Claim is true if an operator can resolve or close its claim.
 	Claim bool `json:"-"`
+	// Done is true for a plain commit if nothing with its key, and none of its follow-ups, is unfinished.
+	Done bool `json:"-"`
 
 	// cause is the document ID of the record that sent it.
 	cause string
 	// record is nil unless the entry stands for one.
 	record *worker.Record
+	// open is [FlowNode.open] for the record.
+	open bool
 }
+
+// Label says what the message is. A subject is preferred to the type of the document that it created.
+func (e Entry) Label() string { return cmp.Or(e.Subject, e.Type) }
 
 // History returns a page of the partition that q.Partition names, as typed by a user or as printed by
 // the product. If sourceName is not empty, q.After is a position in that source alone. The only
@@ -104,14 +125,14 @@ func (f *Follower) History(ctx context.Context, sourceName string, q worker.Reco
 	}
 
 	// The order is that in which messages move, so one that moves meanwhile is not missed.
-	scans := g.scanQueues(ctx)
+	scanned := g.scanQueues(ctx)
 	for _, s := range g.listed {
 		if g.firstPage || sourceName == "" || s.Name == sourceName {
 			g.addRecords(ctx, s, q)
 		}
 	}
-	for _, scan := range scans {
-		g.addScan(ctx, scan)
+	for _, s := range scanned {
+		g.addScan(ctx, s)
 	}
 	for _, s := range g.listed {
 		g.addActions(ctx, s)
@@ -121,12 +142,28 @@ func (f *Follower) History(ctx context.Context, sourceName string, q worker.Reco
 	h := g.history
 	h.Listing = h.Listings[g.listed[0].Name]
 	h.Entries = causesFirst(h.Entries)
+	markDone(h.Entries)
 	if q.NewestFirst {
 		slices.Reverse(h.Entries)
 	}
 	h.Gaps = distinct(h.Gaps)
 
 	return h, nil
+}
+
+// DocumentHistory returns the history of the partition in which a trace has found a document. It
+// returns false unless there is exactly one.
+func (f *Follower) DocumentHistory(
+	ctx context.Context, sourceName string, t Trace, q worker.RecordQuery,
+) (History, bool) {
+	s := f.source(sourceName)
+	if s == nil || len(t.DocumentIn) != 1 || !s.Settings.Partitioned() {
+		return History{}, false
+	}
+
+	q.Partition = s.PartitionValue(t.DocumentIn[0])
+	h, err := f.History(ctx, sourceName, q)
+	return h, err == nil
 }
 
 // A gathering holds the state of one [History].
@@ -235,11 +272,16 @@ func (g *gathering) addRecord(s *FlowSource, partition string, r worker.Record) 
 	}
 
 	event := recordEvent(partition, r)
+	state, why := stateOf(r)
 	cause, _ := source.CauseOf(r)
-	e := Entry{
+	g.add(Entry{
 		At:         event.At,
 		Readable:   source.ReadableRecord(r),
 		Type:       typeOf(r),
+		Subject:    r.Lineage.Subject,
+		State:      state.Stage,
+		Remark:     state.Remark,
+		Detail:     why,
 		Source:     s.Name,
 		MessageID:  r.MessageID,
 		DocumentID: r.DocumentID,
@@ -247,9 +289,7 @@ func (g *gathering) addRecord(s *FlowSource, partition string, r worker.Record) 
 		Claim:      event.Claim != nil,
 		cause:      cause.DocumentID,
 		record:     &r,
-	}
-	e.State, e.Remark, e.Detail = stateOf(r)
-	g.add(e)
+	})
 }
 
 // addOpenRecords adds the claims and the pending outboxes of later pages.
@@ -294,120 +334,84 @@ func (g *gathering) addOpenRecords(ctx context.Context, s *FlowSource, partition
 	}
 }
 
-// A partitionScan holds the messages that a source's queues have for a partition.
-type partitionScan struct {
-	source            *FlowSource
-	queued, dead      []Match
-	queueErr, deadErr error
-}
-
-// scanQueues scans the queues of every source, since a follow-up can be in any of them.
-func (g *gathering) scanQueues(ctx context.Context) []*partitionScan {
-	var scans []*partitionScan
+// scanQueues scans the queues of every source, since a follow-up can be in any of them. It returns
+// the sources that have a scan.
+func (g *gathering) scanQueues(ctx context.Context) (scanned []*FlowSource) {
 	var work sync.WaitGroup
-
 	for _, s := range g.sources {
-		switch {
+		switch why := s.skipsQueues(g.ScanLimit); {
 		case s.Err != nil:
-			continue
-		case s.skipsQueues(g.ScanLimit) != "":
-			g.history.Gaps = append(g.history.Gaps, s.skipsQueues(g.ScanLimit))
-			continue
+		case why != "":
+			g.history.Gaps = append(g.history.Gaps, why)
+		default:
+			scanned = append(scanned, s)
+			work.Go(func() { s.queues(ctx, g.ScanLimit, "") })
 		}
-
-		var partitions []string
-		if g.firstPage {
-			partitions = g.partitions[s]
-		}
-
-		scan := &partitionScan{source: s}
-		scans = append(scans, scan)
-		work.Go(func() {
-			scan.queueErr = s.scanQueue(ctx, partitions, g.ScanLimit, collect(&scan.queued))
-			scan.deadErr = s.scanDeadLetters(ctx, partitions, g.ScanLimit, collect(&scan.dead))
-		})
 	}
 
 	work.Wait()
-	return scans
+	return scanned
 }
 
-func collect(matches *[]Match) func(Match) bool {
-	return func(m Match) bool {
-		if len(*matches) == maxMatches {
+// addScan adds the messages that a source's queues have for the partition.
+func (g *gathering) addScan(ctx context.Context, s *FlowSource) {
+	matches, unread := map[*sighting]Match{}, 0
+	chosen := s.scan.choose(func(m *sighting) bool {
+		if !g.firstPage || len(g.partitions[s]) == 0 {
 			return false
 		}
-		*matches = append(*matches, m)
-		return true
-	}
-}
+		if m.unplaced() && m.message == nil {
+			unread++
+		}
 
-func (g *gathering) addScan(ctx context.Context, scan *partitionScan) {
-	s := scan.source
-	g.scanned(s, "queue", scan.queueErr)
-	g.scanned(s, "dead-letter queue", scan.deadErr)
-
-	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
-	defer cancel()
-
-	entries := make([]Entry, len(scan.dead))
-	inParallel(len(entries), func(i int) {
-		m := scan.dead[i]
-		verdict, why := s.explain(ctx, m.Message)
-
-		entries[i] = messageEntry(s, m)
-		entries[i].State = cmp.Or(verdict, StageDeadLettered)
-		entries[i].Detail = why
-		entries[i].DeadLetter = m.Sequence
+		match, ok := s.matchPartition(m, g.partitions[s])
+		if ok {
+			matches[m] = match
+		}
+		return ok
 	})
 
-	for _, m := range scan.queued {
-		q := queuedOf(m.Message)
-		event := q.event(s.scan.heads[q.Session], s.scan.stops[q.Session])
+	g.history.Truncated = g.history.Truncated || chosen.truncated
+	for _, gap := range chosen.gaps {
+		g.gap(s, "%s", gap)
+	}
+	if unread > 0 {
+		g.gap(s, "%d of the messages whose partition cannot be read were not searched for this value.", unread)
+	}
 
-		e := messageEntry(s, m)
-		e.State = event.Stage
+	add := func(m *sighting, event Event) {
+		e := messageEntry(s, m, matches[m])
+		e.Type = event.label
+		e.State = event.Shown().Stage
 		e.Detail = event.Detail
 		e.DeadLetter = event.DeadLetter
-		if !event.Due.IsZero() {
-			e.State = StageScheduled
-		}
-		entries = append(entries, e)
+		g.addMessage(s, e)
 	}
-
-	for _, e := range entries {
-		if slices.Contains(g.partitions[s], e.Partition) {
-			g.addMessage(s, e)
-		}
+	for i, event := range s.deadEvents(ctx, chosen.dead) {
+		add(chosen.dead[i], event)
+	}
+	for _, m := range chosen.queued {
+		add(m, s.scan.queuedEvent(m))
 	}
 }
 
-func (g *gathering) scanned(s *FlowSource, place string, err error) {
-	if err != nil {
-		g.history.Truncated = g.history.Truncated || errors.Is(err, queue.ErrScanLimit)
-		g.gap(s, cutShort, place, err)
-	}
-}
-
-func messageEntry(s *FlowSource, m Match) Entry {
-	id, _ := m.MessageID()
-	cause, _ := m.Cause()
+func messageEntry(s *FlowSource, seen *sighting, m Match) Entry {
 	e := Entry{
-		At:         m.EnqueuedAt,
-		Readable:   source.ReadableMessageID(id),
-		Type:       m.Subject(),
+		At:         seen.EnqueuedAt,
+		Readable:   source.ReadableMessageID(seen.id),
+		Type:       seen.subject,
 		Uncertain:  m.Uncertain,
 		Source:     s.Name,
-		MessageID:  id,
+		MessageID:  seen.id,
 		DocumentID: m.DocumentID,
 		Partition:  m.Partition,
-		cause:      cause.DocumentID,
+		cause:      seen.cause,
 	}
 
 	if m.DocumentID != "" && !isDigest(m.DocumentID) {
 		e.Readable = source.Readable(m.DocumentID)
 	}
-	e.Readable = cmp.Or(e.Readable, fmt.Sprint("message ", m.Sequence))
+	e.Readable = cmp.Or(e.Readable, fmt.Sprint("message ", seen.Sequence))
 	return e
 }
 
@@ -426,7 +430,7 @@ func (g *gathering) addMessage(s *FlowSource, e Entry) {
 
 	i := g.index(func(other Entry) bool {
 		return other.record != nil && other.record.Claim != nil && other.DeadLetter == 0 &&
-			other.DocumentID == e.DocumentID && other.MessageID == e.MessageID
+			isClaim(other.State) && other.DocumentID == e.DocumentID && other.MessageID == e.MessageID
 	})
 	if i < 0 || e.State == verdictConflict {
 		g.add(e)
@@ -438,17 +442,13 @@ func (g *gathering) addMessage(s *FlowSource, e Entry) {
 	claim.Source = e.Source
 	claim.Type = cmp.Or(claim.Type, e.Type)
 	claim.DeadLetter = e.DeadLetter
-	switch e.State {
-	case StageQueued, StageRetrying, StageBlocked, StageScheduled, StageDeadLettered, StageDiscarded, StageReplaced:
+	if claimPrevails(claim.State, e.State) {
 		claim.Detail = sentences(claim.Detail, e.Detail)
-	default: // a verdict has taken the claim into account
+	} else {
 		claim.State = e.State
 		claim.Detail = e.Detail
 	}
 }
-
-// verdictConflict is the verdict of a message that another one has taken the key from.
-const verdictConflict = "conflict"
 
 // maxParallel limits the concurrent store requests of a history.
 const maxParallel = 8

@@ -15,7 +15,7 @@ func (g *gathering) addFollowUps(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*traceTimeout)
 	defer cancel()
 
-	// Each commit has its own limit of reads. The queues were scanned before, so walks share no writes.
+	// Each commit has its own limit of reads.
 	walks := make([]*walk, len(g.history.Entries))
 	inParallel(len(walks), func(i int) {
 		e := g.history.Entries[i]
@@ -47,7 +47,9 @@ func (g *gathering) addFollowUps(ctx context.Context) {
 			continue
 		}
 
+		w.flow.Record.remarkOnFollowUps()
 		e := &g.history.Entries[i]
+		e.open = w.flow.Record.open()
 		remark, why := w.flow.Record.followUp()
 		if e.Remark == "" {
 			e.Remark = remark
@@ -69,12 +71,12 @@ func (g *gathering) addSent(root Entry, n *FlowNode) {
 		switch {
 		case i >= 0:
 			g.history.Entries[i].cause = cmp.Or(g.history.Entries[i].cause, root.DocumentID)
-		case needsAttention(sent.standing()):
+		case needsAttention(sent.standing()), sent.DeadLetter != 0:
 			g.add(Entry{
 				At:         latest(root.At, n.CommittedAt),
 				Readable:   name,
 				Type:       cmp.Or(sent.Subject, sent.Name),
-				State:      cmp.Or(sent.Verdict, sent.State),
+				State:      sent.Shown().Stage,
 				Remark:     sent.Remark,
 				Detail:     sent.Detail,
 				DeadLetter: sent.DeadLetter,

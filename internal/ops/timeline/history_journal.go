@@ -85,7 +85,7 @@ func (g *gathering) removedBy(ctx context.Context, s *FlowSource, a journal.Entr
 		return named, nil
 	}
 
-	m, _ := s.matchPartition(l, g.partitions[s])
+	m, _ := s.matchPartition(s.sight(l), g.partitions[s])
 	return m, nil
 }
 
@@ -98,7 +98,7 @@ func (g *gathering) addRemoval(s *FlowSource, a journal.Entry, m Match) {
 		Partition:  m.Partition,
 	}
 	if m.Message != nil {
-		e = messageEntry(s, m)
+		e = messageEntry(s, s.sight(m.Message), m)
 	}
 
 	e.At = a.At

@@ -65,6 +65,10 @@ func (t Tracer) Trace(ctx context.Context, l Lookup) Trace {
 			fmt.Sprintf("The value has %d bytes, and no ID has more than %d.", len(l.Value), MaxLookupBytes))
 	}
 
+	if t.scan == nil {
+		t.scan = &scan{}
+	}
+
 	readings, gaps := t.readings(l)
 	best := emptyTrace()
 	for i, r := range readings {
@@ -78,9 +82,20 @@ func (t Tracer) Trace(ctx context.Context, l Lookup) Trace {
 		gaps = append(gaps, trace.Gaps...)
 	}
 
+	// Unless partitions are shared, a document's partition has one message, and is named after it.
+	if !t.Settings.Partitioned() && len(best.Events) == 0 && len(best.DocumentIn) == 1 {
+		if owner := t.search(ctx, l, reading{documentIDs: best.DocumentIn}); owner.Conclusive() {
+			owner.Note = sentences(noteOnDocument, owner.Note)
+			owner.ViaDocument = true
+			return owner
+		}
+	}
+
 	best.Gaps = distinct(gaps)
 	return best
 }
+
+const noteOnDocument = "This ID names a document. The timeline is that of the message in whose partition it is."
 
 func emptyTrace(gaps ...string) Trace { return Trace{Status: []Stage{}, Events: []Event{}, Gaps: gaps} }
 
@@ -88,7 +103,7 @@ func (t Trace) blank() bool { return len(t.Events) == 0 && len(t.Partitions) == 
 
 // Conclusive reports whether a message was found, and not just a document with the same ID.
 func (t Trace) Conclusive() bool {
-	return slices.ContainsFunc(t.Events, func(e Event) bool { return !e.ordinary })
+	return slices.ContainsFunc(t.Events, func(e Event) bool { return e.remark != RemarkDocument })
 }
 
 // readings returns the distinct meanings of a value in order, and why any were left out.

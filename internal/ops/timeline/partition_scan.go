@@ -37,18 +37,7 @@ func (t Tracer) ScanDeadLetters(ctx context.Context, partition string, limit int
 		return errNoBroker
 	}
 
-	return t.scanDeadLetters(ctx, []string{partition}, limit, visit)
-}
-
-func (t Tracer) scanDeadLetters(ctx context.Context, partitions []string, limit int, visit func(Match) bool) error {
-	return queue.Scan(ctx, t.Broker.Peek, limit, func(l *queue.Message) bool {
-		if t.Settings.Forwarded && !l.DeadLettered() {
-			return true
-		}
-
-		m, ok := t.matchPartition(l, partitions)
-		return !ok || visit(m)
-	})
+	return t.scanPartition(ctx, t.Broker.Peek, true, partition, limit, visit)
 }
 
 // ScanQueue is [Tracer.ScanDeadLetters] for the messages that are still in the queue.
@@ -57,17 +46,19 @@ func (t Tracer) ScanQueue(ctx context.Context, partition string, limit int, visi
 		return errNoBroker
 	}
 
-	return t.scanQueue(ctx, []string{partition}, limit, visit)
+	return t.scanPartition(ctx, t.Broker.PeekQueue, false, partition, limit, visit)
 }
 
-// scanQueue visits the messages of the partitions that are not dead letters.
-func (t Tracer) scanQueue(ctx context.Context, partitions []string, limit int, visit func(Match) bool) error {
-	return queue.Scan(ctx, t.Broker.PeekQueue, limit, func(l *queue.Message) bool {
-		if t.Settings.Forwarded && l.DeadLettered() {
+// scanPartition is for callers that need whole messages, which a [scan] does not keep.
+func (t Tracer) scanPartition(
+	ctx context.Context, peek queue.PeekFunc, dead bool, partition string, limit int, visit func(Match) bool,
+) error {
+	return queue.Scan(ctx, peek, limit, func(l *queue.Message) bool {
+		if t.Settings.Forwarded && l.DeadLettered() != dead {
 			return true
 		}
 
-		m, ok := t.matchPartition(l, partitions)
+		m, ok := t.matchPartition(t.sight(l), []string{partition})
 		return !ok || visit(m)
 	})
 }
@@ -80,32 +71,23 @@ func NewKeyless(c admission.Config) (*admission.Admitter, error) {
 	return admission.New(c)
 }
 
-func (t Tracer) matchPartition(l *queue.Message, partitions []string) (Match, bool) {
-	if len(partitions) == 0 {
-		return Match{}, false
-	}
-
-	var documentID string
-	key, derived, _ := t.Admitter.Key(l.Received())
-	if key.Value != "" {
-		documentID = key.DocumentID()
-	} else {
-		derived = t.partitionWithoutKey(l)
-	}
-
-	switch recorded := cmp.Or(l.Partition(), l.DocumentID()); {
-	case slices.Contains(partitions, derived):
-		return Match{Message: l, DocumentID: cmp.Or(documentID, l.DocumentID()), Partition: derived}, true
+// matchPartition returns a match without a message if the sighting has none.
+func (t Tracer) matchPartition(m *sighting, partitions []string) (Match, bool) {
+	l := m.message
+	switch recorded := cmp.Or(m.recorded.Partition, m.recorded.DocumentID); {
+	case slices.Contains(partitions, m.partition):
+		documentID := cmp.Or(m.documentID(), m.recorded.DocumentID)
+		return Match{Message: l, DocumentID: documentID, Partition: m.partition}, true
 	case slices.Contains(partitions, recorded):
-		return Match{Message: l, DocumentID: l.DocumentID(), Partition: recorded}, true
-	case derived != "" || recorded != "":
+		return Match{Message: l, DocumentID: m.recorded.DocumentID, Partition: recorded}, true
+	case !m.unplaced() || l == nil || len(partitions) == 0:
 		return Match{}, false
 	}
 
-	text := senderText(l)
+	text := strings.Join(senderTexts(l), "\n")
 	for _, partition := range partitions {
 		if !slices.ContainsFunc(t.levelsOf(partition), func(value string) bool { return !containsWord(text, value) }) {
-			return Match{Message: l, DocumentID: documentID, Partition: partition, Uncertain: true}, true
+			return Match{Message: l, DocumentID: m.documentID(), Partition: partition, Uncertain: true}, true
 		}
 	}
 	return Match{}, false
@@ -161,15 +143,16 @@ func containsWord(text, value string) bool {
 	return false
 }
 
-// senderText returns the IDs, the property values and the decoded body that the sender has set.
-func senderText(l *queue.Message) string {
+// senderTexts returns the IDs, the property values and the readings of the body that the sender has
+// set.
+func senderTexts(l *queue.Message) []string {
 	id, _ := l.MessageID()
-	fields := []string{id, l.Subject(), l.SessionID(), string(l.DecodedBody())}
+	fields := append([]string{id, l.Subject(), l.SessionID()}, l.BodyTexts()...)
 
 	for name := range l.Decoded.ApplicationProperties {
 		if !queue.IsDeadLetterProperty(name) {
 			fields = append(fields, l.Property(name))
 		}
 	}
-	return strings.Join(fields, "\n")
+	return fields
 }

@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/orderworker/orderworker/internal/ops/pending"
+	"github.com/orderworker/orderworker/internal/ops/source"
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 )
@@ -23,6 +25,7 @@ const (
 	RemarkIgnored         Remark = "ignored"
 	RemarkRefused         Remark = "refused"
 	RemarkClosed          Remark = "closed"
+	RemarkDocument        Remark = "document"
 	RemarkFollowUpFailed  Remark = "follow-up-failed"
 	RemarkFollowUpWaiting Remark = "follow-up-waiting"
 	RemarkFollowUpUnknown Remark = "follow-up-unknown"
@@ -44,7 +47,7 @@ func remarkOn(r worker.Record) (Remark, string) {
 	}
 
 	return RemarkCallInDoubt, fmt.Sprintf("%s The external %s of %s may or may not have succeeded.",
-		cmp.Or(why, "It was applied."), textfmt.Plural(len(steps), "call"), pending.NameSteps(steps))
+		cmp.Or(why, appliedDetail), textfmt.Plural(len(steps), "call"), pending.NameSteps(steps))
 }
 
 func remarkOnOutcome(r worker.Record) (Remark, string) {
@@ -103,7 +106,18 @@ func (n *FlowNode) followUp() (Remark, string) {
 			return f.remark, fmt.Sprintf(f.format, found.Name)
 		}
 	}
+
+	if n.cutOff() {
+		return RemarkFollowUpUnknown, unfollowedDetail
+	}
 	return "", ""
+}
+
+const unfollowedDetail = "It was applied, but not all of its follow-ups were checked."
+
+// cutOff reports whether the flow leaves out a message below n that may be unfinished.
+func (n *FlowNode) cutOff() bool {
+	return n.unfollowed || slices.ContainsFunc(n.Sent, (*FlowNode).cutOff)
 }
 
 // find returns the first message below n that is at one of the stages, or nil.
@@ -137,15 +151,36 @@ func (n *FlowNode) remarkOnFollowUps() {
 	}
 }
 
-// AddFollowUps gives a trace the remark that the flow of its record calls for. The flow may be nil.
-func (t *Trace) AddFollowUps(f *Flow) {
-	if f == nil || t.Remark != "" {
-		return
+// FollowTrace returns the flow of a trace's first record, as [Follower.Follow] does. It gives each
+// commit in the trace the remark that its follow-ups call for.
+func (f *Follower) FollowTrace(ctx context.Context, sourceName string, t *Trace) *Flow {
+	first := f.Follow(ctx, sourceName, t.Record)
+
+	for i := range t.Events {
+		e := &t.Events[i]
+		if e.sender == (source.Location{}) || e.Stage != StageCommitted {
+			continue
+		}
+
+		flow := first
+		if e.sender != t.Record { // the key is used in several partitions
+			flow = f.Follow(ctx, sourceName, e.sender)
+		}
+
+		remark, why := RemarkFollowUpUnknown, unfollowedDetail
+		if flow != nil {
+			remark, why = flow.Record.followUp()
+			e.open = flow.Record.open()
+		}
+		e.remark = cmp.Or(e.remark, remark)
+
+		if e.sender == t.Record && t.Remark == "" {
+			t.Remark = remark
+			t.Note = sentences(t.Note, why)
+		}
 	}
 
-	var why string
-	t.Remark, why = f.Record.followUp()
-	t.Note = sentences(t.Note, why)
+	return first
 }
 
 // sentences joins the texts that are not empty.

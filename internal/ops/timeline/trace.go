@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -33,19 +34,12 @@ type Tracer struct {
 	AnyConsumer bool
 	// PartitionSource is the source that Settings.Scope.Partition names.
 	PartitionSource admission.PartitionSource
-	// Explain, if set, returns the name of a dead letter's verdict and the reason for it, or nothing
-	// if it cannot tell. It is called concurrently.
-	Explain func(context.Context, *queue.Message) (verdict, why string)
-}
+	// Explain, if set, returns the name of a dead letter's verdict, the reason for it and the message's
+	// subject or type, or nothing if it cannot tell. It is called concurrently.
+	Explain func(context.Context, *queue.Message) (verdict, why, label string)
 
-// explain says why a message is dead-lettered. The verdict is empty if it is not known.
-func (t Tracer) explain(ctx context.Context, l *queue.Message) (verdict Stage, why string) {
-	if t.Explain != nil {
-		if name, why := t.Explain(ctx, l); name != "" {
-			return Stage(name), why
-		}
-	}
-	return "", l.Explanation()
+	// scan is shared by the views of one page or command.
+	scan *scan
 }
 
 // skipsQueues returns why the queues are not searched, or "".
@@ -100,9 +94,21 @@ type Event struct {
 
 	// partition is empty if it is not known.
 	partition string
-	// ordinary is true for a document that has the sought ID, but no inbox record.
-	ordinary bool
+	// messageID and label are the MessageId and the type or subject of the event's message.
+	messageID, label string
+	// plain replaces a Detail that has an encoded ID.
+	plain string
+
+	// inbox is true for the event of an inbox record, and remark qualifies its stage.
+	inbox  bool
+	remark Remark
+	// sender locates a record that has sent messages, and open is [FlowNode.open] for it.
+	sender source.Location
+	open   bool
 }
+
+// Text returns Detail for people, without encoded IDs.
+func (e Event) Text() string { return cmp.Or(e.plain, e.Detail) }
 
 // Enqueued reports whether At is the message's enqueue time. Service Bus does not record when a
 // message was dead-lettered or began to wait.
@@ -114,6 +120,8 @@ func (e Event) Enqueued() bool {
 type Trace struct {
 	// Readable names the message that was found: see [source.Readable].
 	Readable string `json:"readable,omitempty"`
+	// Type is the message's type or subject, or the request's operation.
+	Type string `json:"-"`
 	// Note is set if the value named something other than the message that was found, such as an
 	// outgoing message of it, or if its status alone would mislead.
 	Note string `json:"note,omitempty"`
@@ -131,6 +139,11 @@ type Trace struct {
 	Stored []byte          `json:"-"`
 	// Partitions are the shared partitions in which the message was seen.
 	Partitions []string `json:"partitions,omitempty"`
+	// DocumentIn lists the partitions that have a document whose ID is the value, and which is not
+	// an inbox record.
+	DocumentIn []string `json:"-"`
+	// ViaDocument is true if the value is only the ID of a document in the found message's partition.
+	ViaDocument bool `json:"-"`
 	// Truncated is true if a higher [Lookup.ScanLimit] would search more messages.
 	Truncated bool `json:"-"`
 	// Mentions counts the dead letters of other keys that contain the value.

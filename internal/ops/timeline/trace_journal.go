@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orderworker/orderworker/internal/ops/journal"
@@ -67,15 +68,20 @@ func (s *search) explainClosed(t *Trace) {
 				source.MayBeSamePartition(e.partition, commit.partition)
 		}
 
-		if commit.Stage == StageCommitted && slices.ContainsFunc(t.Events, closed) {
+		if commit.inbox && commit.Stage == StageCommitted && slices.ContainsFunc(t.Events, closed) {
 			t.Events[i].Detail += " " + closedDetail
+			t.Events[i].plain = closedDetail + strings.TrimPrefix(commit.plain, appliedDetail)
+			t.Events[i].remark = RemarkClosed
 			t.Note = cmp.Or(t.Note, closedDetail)
 			t.Remark = RemarkClosed
 		}
 	}
 }
 
-const closedDetail = "An operator closed its claim as finished, so it has no records."
+const (
+	appliedDetail = "It was applied."
+	closedDetail  = "An operator closed its claim as finished, so it has no records."
+)
 
 // closes reports whether an action has made the commit of its key. A key can be used again after its
 // record has expired.
@@ -86,7 +92,7 @@ func closes(a journal.Entry, committedAt time.Time) bool {
 
 // actionEvent describes an action. ofOriginal is false if only the message's correction is sought.
 func actionEvent(e journal.Entry, ofOriginal bool) Event {
-	event := Event{At: e.At, Stage: StageAction, Entry: &e, partition: e.Partition}
+	event := Event{At: e.At, Stage: StageAction, Entry: &e, partition: e.Partition, messageID: e.MessageID}
 	event.Detail = fmt.Sprintf("%s by %s: %q. Result: %s.", e.Title(), e.Actor, e.Why, e.Status())
 
 	if e.Reason != "" && e.Origin == "" {
@@ -100,6 +106,7 @@ func actionEvent(e journal.Entry, ofOriginal bool) Event {
 	case e.Action == journal.Resolve && e.Sequence == 0 && e.Detail != "": // the result alone does not tell the finding
 		event.Detail += " " + e.Detail
 	case e.Moved():
+		event.plain = fmt.Sprintf("%s The corrected message is %s.", event.Detail, source.Readable(e.ReplacedBy))
 		event.Detail += fmt.Sprintf(" The corrected message is stored as %s.",
 			source.Location{Partition: e.ReplacedIn, DocumentID: e.ReplacedBy})
 		if ofOriginal {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/orderworker/orderworker/internal/keytext"
+	"github.com/orderworker/orderworker/internal/ops/source"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/identity"
 )
@@ -115,6 +116,27 @@ func (s *search) locatePartitions(ctx context.Context) {
 	for _, id := range sought {
 		for _, partition := range found[id] {
 			s.locate(partition, id)
+		}
+	}
+}
+
+// locateDocument seeks the value as the ID of a handler's own document, where
+// [search.locatePartitions] has not.
+func (s *search) locateDocument(ctx context.Context) {
+	if s.Value == "" || s.qualified() || s.Settings.Unpartitioned || s.Settings.NeedsPartition() && s.Partition == "" {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
+	defer cancel()
+
+	// These searches must work without the permission to query, so a failure is no gap.
+	found, _ := s.Store.FindPartitions(ctx, []string{s.Value})
+	for _, partition := range found[s.Value] {
+		// A sought ID has been read from the store, which knows that a released claim counts as absent.
+		read := slices.Contains(s.locations, source.Location{Partition: partition, DocumentID: s.Value})
+		if !read && (s.Partition == "" || s.Partition == partition) {
+			s.documentIn = append(s.documentIn, partition)
 		}
 	}
 }

@@ -54,6 +54,9 @@ func (t Tracer) search(ctx context.Context, l Lookup, r reading) Trace {
 		s.searchJournal(ctx)
 		s.searchStore(ctx)
 	}
+	if len(s.trace.Events) == 0 {
+		s.locateDocument(ctx)
+	}
 
 	return s.result()
 }
@@ -74,6 +77,16 @@ func (s *search) result() Trace {
 		t.Note = "No message of this source has this ID, but a document does."
 		t.Partitions = s.documentIn
 	}
+	t.DocumentIn = distinct(s.documentIn)
+
+	for i, e := range t.Events {
+		if e.inbox || t.Type == "" {
+			t.Type = cmp.Or(e.label, t.Type)
+		}
+		if len(t.Partitions) > 1 && e.partition != "" {
+			t.Events[i].plain = fmt.Sprintf("In %s: %s", s.PartitionValue(e.partition), e.Text())
+		}
+	}
 
 	if t.Readable == "" && len(t.Events) > 0 {
 		t.Readable = source.ReadableMessageID(s.Value)
@@ -90,7 +103,7 @@ func (s *search) result() Trace {
 func sortEvents(events []Event) {
 	var recorded time.Time
 	for _, e := range events {
-		if slices.Contains([]Stage{StageCommitted, StageClaimed, StageInDoubt, StageUnfinished}, e.Stage) {
+		if e.Stage == StageCommitted || isClaim(e.Stage) {
 			recorded = latest(recorded, e.At)
 		}
 	}
@@ -120,8 +133,8 @@ func (s *search) seenIn(partition string) {
 	}
 }
 
-func statusOf(events []Event) []Stage {
-	var current []Event
+// currentEvents returns the events that say where a message stands.
+func currentEvents(events []Event) (current []Event) {
 	for _, e := range events {
 		if e.Stage == StageReceived || e.Stage == StageAction {
 			continue
@@ -133,9 +146,12 @@ func statusOf(events []Event) []Stage {
 		})
 		current = append(current, e)
 	}
+	return current
+}
 
+func statusOf(events []Event) []Stage {
 	status := []Stage{}
-	for _, e := range current {
+	for _, e := range currentEvents(events) {
 		status = append(slices.DeleteFunc(status, func(s Stage) bool { return s == e.Stage }), e.Stage)
 	}
 

@@ -27,7 +27,8 @@ func (s *search) searchStore(ctx context.Context) {
 			s.trace.Record = at
 			s.trace.Stored = record.Content
 			s.trace.Readable = source.ReadableRecord(record)
-			_, s.trace.Remark, _ = stateOf(record)
+			state, _ := stateOf(record)
+			s.trace.Remark = state.Remark
 		}
 
 		// An outbox can outlive its inbox record.
@@ -50,22 +51,34 @@ func (s *search) addRecord(partition string, r worker.Record) {
 		s.add(e)
 	}
 
+	if isOrdinary(r) {
+		s.documentIn = append(s.documentIn, partition)
+	}
+
 	s.recorded = s.recorded || !isOrdinary(r)
 	s.seenIn(cmp.Or(r.Partition, partition))
 	s.add(recordEvent(partition, r))
 }
 
-// isOrdinary reports whether r is only a document that has the ID of a key.
-func isOrdinary(r worker.Record) bool {
-	return r.Key == "" && r.Attempt == "" && r.Fingerprint == nil && r.Unknown == ""
-}
-
-const abandonedDetail = "An operator abandoned it during an erasure. It was never applied, and a repeat is not either."
-
+// recordEvent tells the state of a record at the length of a timeline.
 func recordEvent(partition string, r worker.Record) Event {
-	e := Event{At: r.CommittedAt, Stage: StageCommitted, partition: partition, ordinary: isOrdinary(r)}
+	state, why := stateOf(r)
+	at := source.Location{Partition: partition, DocumentID: r.DocumentID}
+	e := Event{
+		At:        r.CommittedAt,
+		Stage:     state.Stage,
+		Detail:    why,
+		partition: partition,
+		messageID: r.MessageID,
+		label:     cmp.Or(r.Lineage.Subject, typeOf(r)),
+		inbox:     !isOrdinary(r),
+		remark:    state.Remark,
+	}
 	if r.Claim != nil {
 		e.At = latest(r.Claim.Since, r.EnqueuedAt) // a store may keep whole seconds
+	}
+	if r.Outbox {
+		e.sender = at
 	}
 
 	claim := pending.ClaimOf(r)
@@ -74,44 +87,39 @@ func recordEvent(partition string, r worker.Record) Event {
 	}
 
 	switch {
-	case e.ordinary:
-		e.Detail = fmt.Sprintf("A document without an inbox record is stored as %s.",
-			source.Location{Partition: partition, DocumentID: r.DocumentID})
-	case r.Unknown != "":
-		e.Stage = StageUnknownRecord
+	case !e.inbox:
+		e.Detail = fmt.Sprintf("A document without an inbox record is stored as %s.", at)
+		e.plain = "A document has this ID. That does not show whether any message has worked."
+	case e.Stage == StageUnknownRecord:
 		e.Detail = "A record is stored in a format that this version cannot read: " + r.Unknown + "."
-	case r.Claim != nil && r.Claim.Over && r.InDoubt():
-		e.Stage = StageInDoubt
-		e.Detail = fmt.Sprintf("Attempt %d did not commit. %s", r.Claim.Number, claim.CallInDoubt())
-	case claim.Closable() && len(r.Steps) > 0:
-		e.Stage = StageClaimed
+	case e.Stage == StageInDoubt:
+		e.Detail = fmt.Sprintf("Attempt %d did not commit. %s", r.Claim.Number, why)
+	case isClaim(e.Stage) && claim.Closable() && len(r.Steps) > 0:
 		e.Detail = fmt.Sprintf("Attempt %d did not commit, and the steps %q are done. %s",
 			r.Claim.Number, claim.DoneSteps(), claim.Standing())
-		if claim.Unfinished() {
-			e.Stage = StageUnfinished
-		}
-	case r.Claim != nil:
-		e.Stage = StageClaimed
+	case isClaim(e.Stage):
 		e.Detail = fmt.Sprintf("Attempt %d claimed the key and has not committed.", r.Claim.Number)
-	case source.Abandoned(r):
-		e.Stage = StageAbandoned
-		e.Detail = abandonedDetail
-	case r.Stale:
+	case e.remark == RemarkStale:
 		e.Detail = "Processed without changes, because an equal or newer version was stored."
-	default:
-		_, why := remarkOn(r)
-		at := source.Location{Partition: partition, DocumentID: r.DocumentID}
+	case e.Stage == StageCommitted:
 		e.Detail = sentences(why, fmt.Sprintf("Stored as %s.", at))
+		e.plain = cmp.Or(why, appliedDetail)
 	}
 
 	if r.Erased && !source.Abandoned(r) {
-		e.Detail += " An operator has erased its outcome, step results and any kept body."
+		e.say("An operator has erased its outcome, step results and any kept body.")
 	}
 	if len(r.MissingParts) > 0 {
-		e.Detail += " Missing documents: " + strings.Join(r.MissingParts, ", ") + "."
+		e.say("Missing documents: " + strings.Join(r.MissingParts, ", ") + ".")
 	}
 
 	return e
+}
+
+// say adds a sentence to the event.
+func (e *Event) say(sentence string) {
+	e.plain = sentences(e.Text(), sentence)
+	e.Detail = sentences(e.Detail, sentence)
 }
 
 func (s *search) addOutbox(ctx context.Context, at source.Location, committedAt time.Time) error {

@@ -36,33 +36,36 @@ func NewGet(h Host) *cobra.Command {
 
 	c := &cobra.Command{
 		Use:   "get [KEY]",
-		Short: "Show what happened to a key, and what is stored for it",
+		Short: "Show what happened to a message, or to all messages of a partition",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 && f.key.partition != "" {
 				return nil
 			}
 			return cobra.ExactArgs(1)(c, args)
 		},
-		Long: `Show what happened to a key, and what is stored for it. Read-only.
+		Long: `Show what happened to a message, or to all messages of a partition. Read-only.
 
-The timeline shows whether the message is committed, queued, waiting for a retry, claimed, blocked
-in a session, pending in the outbox, dead-lettered or discarded. It names any place that could not
-be searched completely. The queues are searched only if Service Bus is configured. A record
-also shows what caused it, its steps and the messages that it sent, in all sources of the program.
+KEY is whatever you have been given:
+  - A MessageId, the value that WORKER_KEY selects, a request's key, or any ID from the log or from
+    another command. You get the message's status, its timeline, what caused it and what it sent.
+    For an outgoing message that was not found itself, you get its sender.
+  - A partition value, or in Cosmos DB the ID of a document. You get the partition's messages and
+    requests, each with its state and the reason for it.
 
-KEY is a MessageId, the value that WORKER_KEY selects, a request's key, or any ID from the log or
-from another command. For the ID of an outgoing message that was not found itself, get shows its
-sender, unless --kind is set. Without --partition-value, all partitions are searched, which needs
-permission to query. The message's body is shown if it is stored, as with WORKER_KEEP_BODIES=true.
+KEY is tried as a key first, and with --kind as nothing else. Upper and lower case must match. Write
+a composite key as the JSON array of its values, in the order of WORKER_KEY, such as '["e-7",2]'.
+Write a partition value with several levels as contoso/42 or '["contoso",42]'. Put a KEY that begins
+with a dash last, after --.
 
-Write a composite key as the JSON array of its values, in the order of WORKER_KEY, such as
-'["e-7",2]'. Put a KEY that begins with a dash last, after --.
+The answer names any place that could not be searched completely. The queues are searched only if
+Service Bus is configured. Without --partition-value, all partitions are searched, which needs
+permission to query.
 
-A partition value, as KEY or as --partition-value without KEY, lists its commits, claims, dead
-letters, waiting and unsent messages, each with its state and the reason for it.
+-o json adds what is stored: the exact IDs, the hash, the outcome, the results of the steps, the
+documents, and the message's body if it is kept, as with WORKER_KEEP_BODIES=true.
 
-Exit codes: 0 a record is stored (it may be only a claim), 1 the store cannot be read, 2 invalid
-usage or configuration, 4 nothing is stored (the timeline or list is still printed).`,
+Exit codes: 0 a record or document is stored for KEY (it may be only a claim), 1 the store cannot be
+read, 2 invalid usage or configuration, 4 nothing is stored for KEY (what was found is still printed).`,
 		Example: h.ExpandName("  {program} get 1042\n  {program} get 1042 -o json\n" +
 			"  {program} get k1 --caller web\n  {program} get M42 --partition-value 913\n" +
 			"  {program} get --partition-value 913 --newest-first"),
@@ -134,12 +137,11 @@ func (s *Source) get(ctx context.Context, console cli.Console, f getFlags, value
 	defer search.Close()
 
 	trace := search.Tracer.Trace(ctx, l)
-	flow := search.Follower.Follow(ctx, s.Source, trace.Record)
-	trace.AddFollowUps(flow)
+	flow := search.Follower.FollowTrace(ctx, s.Source, &trace)
 
 	// The trace can find a record elsewhere, for example in a partition that was not given.
 	inspected := source.Location{Partition: cmp.Or(l.Partition, id), DocumentID: id}
-	if at := trace.Record; at.DocumentID != "" && (absent || at != inspected) {
+	if at := trace.Record; at.DocumentID != "" && !trace.ViaDocument && (absent || at != inspected) {
 		id = at.DocumentID
 		absent = false
 		if inspection, err = store.Inspect(ctx, at.Partition, id); err != nil {
@@ -170,23 +172,32 @@ func (s *Source) get(ctx context.Context, console cli.Console, f getFlags, value
 		found.addListing(search.Follower.History(ctx, s.Source, f.page))
 	}
 
-	if err := s.writeFound(console, f, found, absent); err != nil || !absent {
+	isPartition := found.Listing != nil
+	if !isPartition {
+		if h, ok := search.Follower.DocumentHistory(ctx, s.Source, trace, f.page); ok {
+			found.Listing = &h
+			found.document = value
+		}
+	}
+
+	if err := s.writeFound(console, f, tracer, found, absent); err != nil || !absent {
 		return err
 	}
-	if found.Listing != nil {
+	if isPartition {
 		return s.partitionStatus(*found.Listing, f.page)
 	}
 	return cli.WithCode(cli.ExitAbsent, s.notStored(id, l, trace))
 }
 
 func (s *Source) notStored(id string, l timeline.Lookup, trace timeline.Trace) error {
-	if len(trace.Status) > 0 {
-		return fmt.Errorf("no committed record was found; the status is %s", cli.Join(trace.Status, ", "))
-	}
-
-	if len(trace.Partitions) > 0 {
-		return fmt.Errorf("no message has this ID, but a document in %d partition(s) does. To list the first:  %s",
-			len(trace.Partitions), s.Suggest("get --partition-value=%s", textfmt.ShellWord(trace.Partitions[0])))
+	switch in := trace.DocumentIn; {
+	case len(trace.Status) > 0 && !trace.ViaDocument:
+		return fmt.Errorf("no committed record was found; the status is %s", statesText(trace))
+	case trace.ViaDocument, len(in) == 1:
+		return errors.New("no message has this ID, but a document does")
+	case len(in) > 1:
+		return fmt.Errorf("no message has this ID, but a document in %d partitions does. To list the first:  %s",
+			len(in), s.Suggest("get %s", textfmt.ShellWord(in[0])))
 	}
 
 	where := s.Place.Name

@@ -1,17 +1,17 @@
 package supportcmd
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 
 	"github.com/orderworker/orderworker/internal/ops/timeline"
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
-	"github.com/orderworker/orderworker/worker/identity"
 )
 
-// A flowWriter draws a flow as an indented tree, with the command that shows each node.
+const roleSent = "sent "
+
+// A flowWriter draws a flow as an indented tree.
 type flowWriter struct {
 	source *Source
 	out    io.Writer
@@ -23,6 +23,7 @@ func (s *Source) writeFlow(out io.Writer, flow *timeline.Flow) {
 	}
 	w := flowWriter{s, out}
 
+	fmt.Fprintln(out)
 	w.line("", "cause and effect")
 	for _, n := range flow.Causes {
 		w.node(n, "  ", "caused by ")
@@ -32,7 +33,6 @@ func (s *Source) writeFlow(out io.Writer, flow *timeline.Flow) {
 	for _, gap := range flow.Gaps {
 		w.line("", "incomplete: "+gap)
 	}
-	fmt.Fprintln(w.out)
 }
 
 func (w flowWriter) line(indent, text string) {
@@ -53,45 +53,28 @@ func (w flowWriter) node(n *timeline.FlowNode, indent, role string) {
 	if !n.DueAt.IsZero() {
 		title += ", due " + cli.FormatTime(n.DueAt)
 	}
-	w.line(indent, title+": "+stateText(n.State, n.Remark))
+
+	// The status above is the record's, and that of a cause depends on follow-ups that are left out.
+	if role == roleSent || n.State == timeline.StageUnconfirmed {
+		title += ": " + n.Shown().String()
+	}
+	w.line(indent, title)
 
 	below := indent + "    "
-	w.line(below, n.Detail)
+	if role != "" { // the timeline has said it
+		w.line(below, n.Detail)
+	}
 	for _, step := range n.Steps {
 		w.line(below, "step "+step.Name+": "+step.State)
 	}
 	for _, note := range n.Notes {
 		w.line(below, note)
 	}
-	if command := w.commandFor(n); role != "" && command != "" {
-		fmt.Fprintln(w.out, below+command)
+	if n.DeadLetter != 0 {
+		fmt.Fprintln(w.out, below+w.source.invocationOf(n.Source).Suggest("deadletter show %d", n.DeadLetter))
 	}
 
 	for _, sent := range n.Sent {
-		w.node(sent, below, "sent ")
+		w.node(sent, below, roleSent)
 	}
-}
-
-// commandFor returns the command that says more about a node, or "".
-func (w flowWriter) commandFor(n *timeline.FlowNode) string {
-	in := w.source.Invocation
-	if n.Local {
-		in = w.source.invocationOf(n.Source)
-	}
-
-	// Where the MessageId is the key, it is easier to read than its escaped form.
-	id := cmp.Or(n.DocumentID, n.MessageID)
-	if key, err := identity.ParseDocumentID(id); err == nil && key.Kind == identity.String && key.Value == n.MessageID {
-		id = n.MessageID
-	}
-
-	switch {
-	case n.DeadLetter != 0:
-		return in.Suggest("deadletter show %d", n.DeadLetter)
-	case n.Partition != "":
-		return in.SuggestFor("get", id, "--partition-value="+textfmt.ShellWord(n.Partition))
-	case n.Local, n.DocumentID != "":
-		return in.SuggestFor("get", id)
-	}
-	return ""
 }

@@ -1,11 +1,9 @@
 package supportcmd
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -16,11 +14,10 @@ import (
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
-	"github.com/orderworker/orderworker/worker/app/internal/settings"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 )
 
-func (s *Source) writeFound(console cli.Console, f getFlags, found getOutput, absent bool) error {
+func (s *Source) writeFound(console cli.Console, f getFlags, t timeline.Tracer, found getOutput, absent bool) error {
 	traced := !absent || len(found.Events) > 0
 	switch {
 	case !traced && found.Listing == nil:
@@ -30,45 +27,57 @@ func (s *Source) writeFound(console cli.Console, f getFlags, found getOutput, ab
 		return cli.WriteJSON(console.Stdout, found)
 	}
 
-	// A document that is named after its partition is no commit.
-	if traced && (found.Listing == nil || found.Conclusive()) {
-		s.writeTimeline(console.Stdout, found.Trace)
-	}
-	s.writeFlow(console.Stdout, found.Flow)
-	if !absent {
-		if err := found.table(console.Stdout, s.Place); err != nil {
-			return err
+	if found.Listing == nil || !found.Listing.Covers(found.Trace) {
+		s.writeTimeline(console.Stdout, t, found.Trace)
+		s.writeFlow(console.Stdout, found.Flow)
+		if found.Listing == nil {
+			return nil
 		}
-	}
-	if found.Listing == nil {
-		return nil
-	}
-
-	if !absent {
 		fmt.Fprintln(console.Stdout)
 	}
-	return s.writeListing(console.Stdout, *found.Listing, f.page)
+	return s.writeListing(console.Stdout, *found.Listing, f.page, found.document)
 }
 
-func (s *Source) writeTimeline(out io.Writer, trace timeline.Trace) {
+// statesText returns the states of the messages that have a key.
+func statesText(trace timeline.Trace) string {
+	var states []string
+	for _, state := range trace.States() {
+		states = append(states, state.String())
+	}
+	return strings.Join(states, "; ")
+}
+
+func (s *Source) writeTimeline(out io.Writer, t timeline.Tracer, trace timeline.Trace) {
 	const row = "%-20s  %-18s  %s\n"
 
+	var partitions []string
+	for _, partition := range trace.Partitions {
+		partitions = append(partitions, t.PartitionValue(partition))
+	}
+
+	noun := "message"
+	if !trace.Conclusive() && len(trace.Events) > 0 {
+		noun = "document"
+	}
+
 	cli.WriteFields(out, [][2]string{
-		{"message", trace.Readable},
+		{noun, trace.Readable},
+		{"type", trace.Type},
+		{"status", statesText(trace)},
 		{"note", trace.Note},
-		{"status", cli.Join(trace.Status, ", ")},
-		{"remark", string(trace.Remark)},
-		{"partition", strings.Join(trace.Partitions, ", ")},
+		{"partition", strings.Join(partitions, ", ")},
 	})
-	fmt.Fprintln(out)
+	if len(trace.Events) > 0 {
+		fmt.Fprintln(out)
+	}
 
 	for _, e := range trace.Events {
-		fmt.Fprintf(out, row, cli.FormatTime(e.At), e.Stage, textfmt.Visible(e.Detail))
+		fmt.Fprintf(out, row, cli.FormatTime(e.At), e.Shown().Stage, textfmt.Visible(e.Text()))
 
 		switch {
 		case e.DeadLetter != 0:
 			fmt.Fprintf(out, row, "", "", s.Suggest("deadletter show %d", e.DeadLetter))
-		case e.Stage == timeline.StageUnfinished:
+		case e.Claim != nil:
 			fmt.Fprintf(out, row, "", "", s.Suggest("claims list"))
 		case e.Stage == timeline.StageDiscarded && e.Entry.Restorable():
 			fmt.Fprintf(out, row, "", "", s.Suggest(`deadletter restore %d --reason "..."`, e.Entry.Sequence))
@@ -76,7 +85,6 @@ func (s *Source) writeTimeline(out io.Writer, trace timeline.Trace) {
 	}
 
 	writeGaps(out, trace.Gaps, trace.Truncated)
-	fmt.Fprintln(out)
 }
 
 func writeGaps(out io.Writer, gaps []string, truncated bool) {
@@ -113,10 +121,13 @@ type getOutput struct {
 	Body           string                   `json:"body,omitempty"`
 	BodyBase64     []byte                   `json:"bodyBase64,omitempty"`
 	Flow           *timeline.Flow           `json:"flow,omitempty"`
-	// Listing is set if the value names a partition.
+	// Listing is set if the value names a partition, or a document in one.
 	Listing *timeline.History `json:"listing,omitempty"`
 	*driver.Cost
 	timeline.Trace
+
+	// document is the value, if Listing is the partition of a document that has it as its ID.
+	document string
 }
 
 // A getStep is a recorded call of [worker.Once]. One without a result is in doubt.
@@ -163,79 +174,6 @@ func newGetOutput(id string, i driver.Inspection) getOutput {
 	}
 
 	return s
-}
-
-func (s getOutput) table(out io.Writer, place settings.Place) error {
-	sequence, hash, stale, cost := "", "", "", ""
-	if s.SequenceNumber != 0 {
-		sequence = strconv.FormatInt(s.SequenceNumber, 10)
-	}
-	if s.Fingerprint != nil {
-		hash = s.Fingerprint.Hash
-	}
-	if s.Stale {
-		stale = "a newer version was already stored; only the inbox record was committed"
-	}
-	if s.Cost != nil {
-		cost = fmt.Sprintf("%d request(s), %.2f request units", s.Calls, s.Charge)
-	}
-
-	ended, ignored := "committed", s.Ignored
-	if s.Abandoned {
-		ended, ignored = "abandoned", ""
-	}
-
-	var steps []string
-	for _, step := range s.Steps {
-		result := cmp.Or(string(step.Result), "in doubt")
-		if s.Erased {
-			result = "erased"
-		}
-		steps = append(steps, step.Name+": "+result)
-	}
-
-	cli.WriteFields(out, [][2]string{
-		{place.IDLabel(), s.DocumentID},
-		{"key", s.Key},
-		{"program", strings.TrimSpace(s.Program + " " + s.ProgramVersion)},
-		{"message id", s.MessageID},
-		{"session", s.SessionID},
-		{"sequence number", sequence},
-		{"enqueued", cli.FormatTime(s.EnqueuedAt)},
-		{ended, cli.FormatTime(s.CommittedAt)},
-		{"hash", hash},
-		{"outcome", string(s.Outcome)},
-		{"stale", stale},
-		{"ignored", ignored},
-		{"steps", strings.Join(steps, ", ")},
-		{"claim", s.Claim},
-		{"unknown format", s.Unknown},
-		{"missing", strings.Join(s.Missing, ", ")},
-		{"read with", cost},
-	})
-
-	if body := s.Body + string(s.BodyBase64); body != "" {
-		fmt.Fprintln(out, "\nbody")
-		for line := range strings.Lines(textfmt.Indented([]byte(body))) {
-			fmt.Fprintln(out, strings.TrimSuffix(line, "\n"))
-		}
-	}
-
-	for _, d := range s.Documents {
-		fmt.Fprintln(out)
-		cli.WriteFields(out, [][2]string{
-			{"document", d.ID}, {"type", d.Type}, {"name", d.Name}, {"modified", cli.FormatTime(d.ModifiedAt)},
-		})
-		content := d.Content
-		if content == nil {
-			content = d.Body
-		}
-		if err := cli.WriteIndented(out, content); err != nil {
-			return err
-		}
-	}
-
-	return nil
 }
 
 // claimText is the state of a record in progress, or "".

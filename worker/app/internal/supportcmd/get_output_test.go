@@ -2,14 +2,12 @@ package supportcmd
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
-	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
 
 func TestGet_ShowsSteps(t *testing.T) {
@@ -18,10 +16,6 @@ func TestGet_ShowsSteps(t *testing.T) {
 		Ignored: "Moved",
 		Steps:   []worker.Step{{Name: "charge", Result: []byte(`"ch_1"`)}, {Name: "ship"}},
 	}})
-
-	var table strings.Builder
-	require.NoError(t, s.table(&table, settings.Place{Item: "record"}))
-	require.Regexp(t, `ignored +Moved\nsteps +charge: "ch_1", ship: in doubt\n`, table.String())
 
 	encoded, err := json.Marshal(s)
 	require.NoError(t, err)

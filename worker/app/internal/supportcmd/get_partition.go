@@ -52,7 +52,7 @@ func (s *Source) getPartition(ctx context.Context, console cli.Console, f getFla
 	case f.output == "json":
 		err = cli.WriteJSON(console.Stdout, map[string]any{"listing": h})
 	default:
-		err = s.writeListing(console.Stdout, h, f.page)
+		err = s.writeListing(console.Stdout, h, f.page, "")
 	}
 
 	return cmp.Or(err, status)
@@ -97,18 +97,17 @@ func (s *getOutput) addListing(h timeline.History, err error) {
 	}
 }
 
-func (s *Source) writeListing(out io.Writer, h timeline.History, q worker.RecordQuery) error {
-	cli.WriteFields(out, [][2]string{{"partition", h.Value}})
+func (s *Source) writeListing(out io.Writer, h timeline.History, q worker.RecordQuery, document string) error {
+	cli.WriteFields(out, [][2]string{{"document", document}, {"partition", h.Value}})
 	fmt.Fprintln(out)
 
-	rows := [][]any{{"TIME", "MESSAGE", "TYPE", "STATE", s.Place.IDHeading()}}
+	rows := [][]any{{"TIME", "MESSAGE", "TYPE", "STATE"}}
 	for _, e := range h.Entries {
 		rows = append(rows, []any{
 			cmp.Or(cli.FormatTime(e.At), "-"),
-			cli.Cell(e.Readable, 60),
-			cli.Cell(cmp.Or(e.Type, "-"), 40),
-			stateText(e.State, e.Remark),
-			textfmt.Visible(cmp.Or(e.DocumentID, "-")), // in full, for use as an argument
+			textfmt.Visible(e.Readable), // in full, for use as an argument
+			cli.Cell(cmp.Or(e.Label(), "-"), 40),
+			e.Shown().String(),
 		})
 	}
 
@@ -130,10 +129,6 @@ func (s *Source) writeListing(out io.Writer, h timeline.History, q worker.Record
 		writeGaps(out, h.Gaps, h.Truncated)
 	}
 	return s.writeNextPages(out, h, q)
-}
-
-func stateText(state timeline.Stage, remark timeline.Remark) string {
-	return strings.TrimSuffix(string(state)+", "+string(remark), ", ")
 }
 
 // writeReason says why an entry has its state, and gives the command that says more.

@@ -26,6 +26,8 @@ const readRows = `[...document.querySelectorAll(".history li")].map((row, _, all
 	}
 })`
 
+const hasGreen = `document.querySelector("main .verdict:is(.committed, .already-applied, .stale)") != null`
+
 func TestInABrowser_OneSearchExplainsEachRedemption(t *testing.T) {
 	shop := giftcard.New(t)
 	shop.Redeem()
@@ -45,7 +47,7 @@ func TestInABrowser_OneSearchExplainsEachRedemption(t *testing.T) {
 		for _, row := range ask(b, chromedp.Evaluate[[]listedRow](readRows)) {
 			order = append(order, row.Name+": "+row.State)
 			rows[row.Name+": "+row.State] = row
-			require.Equal(t, row.State == "Committed", row.Green, row.Text)
+			require.Equal(t, row.Name == "r1", row.Green, row.Text)
 		}
 
 		require.Len(t, order, 9)
@@ -70,10 +72,11 @@ func TestInABrowser_OneSearchExplainsEachRedemption(t *testing.T) {
 			"r1": "cards Committed",
 			"r2": "cards Rejected",
 			"r3": "cards Committed Conflict",
-			"r4": "cards Committed, follow-up waiting Outbox pending",
+			"r4": "cards Committed, follow-up waiting",
 			"r5": "cards Claim in doubt",
 		} {
 			require.Equal(t, want, b.lookUp(key))
+			require.Equal(t, key == "r1", ask(b, chromedp.Evaluate[bool](hasGreen)), key)
 			require.Empty(t, b.overflowing(), key)
 			b.screenshot(name + "-" + key)
 		}
@@ -84,6 +87,11 @@ func TestInABrowser_OneSearchExplainsEachRedemption(t *testing.T) {
 		b.lookUp("6010")
 		require.Contains(t, b.text(".history"), "the card was never issued")
 		require.NotContains(t, b.text("main"), "Nothing was found")
+
+		b.lookUp("card-6010")
+		b.inspect(name + "-document")
+		require.Contains(t, b.text(".history"), "the card was never issued")
+		require.NotContains(t, b.text("main"), "Committed")
 
 		b.lookUp("bank")
 		b.screenshot(name + "-nothing")

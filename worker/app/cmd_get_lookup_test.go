@@ -149,7 +149,13 @@ func TestGet_AcceptsEveryPrintedID(t *testing.T) {
 	require.Equal(t, "request k 1 from web", b.found("k 1", "--caller=web").Readable)
 	require.Equal(t, digest, b.found(long, "--partition-value=Tosca 1").DocumentID)
 	require.Contains(t, b.request("/lookup?key=k+1&caller=web", nil), "What happened to request k 1 from web?")
-	require.Contains(t, b.lookUp("booking-3"), "All messages in Tosca 1", "the ID of the handler's own document")
+	require.Contains(t, b.lookUp("booking-3"), "What happened in Tosca 1?", "the ID of the handler's own document")
+
+	for _, args := range [][]string{{"booking-3"}, {"booking-3", "--partition-value=Tosca 1"}} {
+		code, output := b.get(args...)
+		require.Equal(t, cli.ExitAbsent, code, "no record has this ID")
+		require.Regexp(t, `(?s)^document +booking-3\npartition +Tosca 1\n.*request k 1 from web.*m/1`, output)
+	}
 
 	for _, args := range [][]string{
 		{"k 1", "--caller=psp"}, {"k 1", "--partition-value=Aida"}, {request, "--kind=string"}, {"k~201"},
@@ -192,7 +198,7 @@ func TestGet_FindsAHashedMessageIDOrSaysWhyNot(t *testing.T) {
 
 	code, output := b.get(id)
 	require.Equal(t, cli.ExitAbsent, code)
-	require.Regexp(t, `queued +Message \d+ is scheduled for 2`, output)
+	require.Regexp(t, `scheduled +Message \d+ is scheduled for 2`, output)
 	require.Contains(t, b.lookUp(id), "scheduled, due in 59 minutes")
 
 	_, output = b.get(id, "--scan-limit=0")
@@ -220,8 +226,8 @@ func TestGet_ListsAPartitionInPages(t *testing.T) {
 	}
 
 	_, output := b.get("--partition-value", partition, "--limit=2")
-	require.Regexp(t, `request k1 from web +POST /bookings +committed +~event.request:web.k1\n`+
-		`.* Expire, sent by request k1 from web +- +scheduled .*\n.*\n.* m0 +Paid +committed`, output)
+	require.Regexp(t, `request k1 from web +POST /bookings +committed\n`+
+		`.* Expire, sent by request k1 from web +- +scheduled\n.*\n.* m0 +Paid +committed`, output)
 
 	after := regexp.MustCompile(`Next page: .* (--after=\S+) --limit=2\n`).FindStringSubmatch(output)
 	require.NotNil(t, after, output)

@@ -47,8 +47,8 @@ func TestGet_ShowsStoredDocuments(t *testing.T) {
 	environ = environOf(settings)
 	code, stdout, stderr = execute(t, environ, "", "get", "1042")
 	require.Equal(t, cli.ExitOK, code, stderr)
-	require.Regexp(t,
-		`(?s)document id +1042\n.*program +orderworker .*hash +[0-9a-f]{64}\n.*name +line-1\n.*"sku": "a"`, stdout)
+	require.Regexp(t, `^message +1042\ntype +order\nstatus +committed\n`, stdout)
+	require.NotRegexp(t, `[0-9a-f]{64}|_etag|sku`, stdout)
 
 	code, stdout, stderr = execute(t, environ, "", "get", "1042", "-o", "json")
 	require.Equal(t, cli.ExitOK, code, stderr)

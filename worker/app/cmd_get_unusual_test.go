@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -39,16 +38,21 @@ func TestGet_FindsARequestWhoseIDIsHashed(t *testing.T) {
 	require.LessOrEqual(t, len(keys), 1)
 }
 
-func TestGet_PrintsCommandsThatRunForAnIDWithADash(t *testing.T) {
+func TestGet_LeadsFromADocumentToTheMessageOfItsPartition(t *testing.T) {
 	t.Parallel()
-	b := openBoxOffice(t, testenv.Options{}, "body:/show")
-	b.pay("-d", `{"show":"-A"}`)
-	b.pay("-d~in.-A~part.Hop", `{"show":"-A"}`)
+	b := openBoxOffice(t, testenv.Options{}, "key")
+	b.book("web", "k1", `{}`)
 
-	_, output := b.get("--queue="+b.settings["SERVICEBUS_QUEUE"], "--", "-d~in.-A~part.Hop")
-	printed := regexp.MustCompile(`tickets get (.* -- -d)\n`).FindStringSubmatch(output)
-	require.NotNil(t, printed, output)
-	require.Equal(t, "-d", b.found(strings.Fields(printed[1])...).DocumentID)
+	code, output := b.get("booking-2")
+	require.Equal(t, cli.ExitAbsent, code, "no record has this ID")
+	require.Regexp(t, `^message +request k1 from web\ntype +POST /bookings\nstatus +committed\n`, output)
+	require.NotContains(t, output, "~")
+	require.Contains(t, b.lookUp("booking-2"), "What happened to request k1 from web?")
+
+	b.settings["WORKER_CONSUMER"] = "other"
+	b.settings["SERVICEBUS_QUEUE"] = "other"
+	_, output = b.get("booking-2", "--scan-limit=0")
+	require.NotContains(t, output, "k1", "the partition is another consumer's")
 }
 
 func TestGet_SaysThatAReleasedClaimIsNoCommit(t *testing.T) {

@@ -69,7 +69,7 @@ func TestSources_ProcessTheSameMessageID(t *testing.T) {
 
 	outcomes := running.Stop()
 	require.Equal(t, 2, outcomes["created"], outcomes)
-	require.Contains(t, env.Run(shop, "get", "42", "--source", "shop-payments"), "shop-payments")
+	require.Contains(t, env.Run(shop, "get", "42", "--source", "shop-payments", "-o=json"), "shop-payments")
 }
 
 func TestSources_DoNotBlockEachOther(t *testing.T) {

@@ -72,7 +72,7 @@ func TestDiff_ComparesWithTheKeptBody(t *testing.T) {
 	require.Equal(t, 3, code)
 	require.Contains(t, stdout, "/seats\n    - 2\n    + 3")
 	require.Contains(t, stderr, "- is the stored body")
-	require.Contains(t, env.Run(seatsProgram(), "get", "o-1"), `"seats": 2`)
+	require.Contains(t, env.Run(seatsProgram(), "get", "o-1", "-o=json"), `\"seats\":2`)
 }
 
 func TestDiff_AgreesWithShowAboutAHandlersDocument(t *testing.T) {

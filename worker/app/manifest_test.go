@@ -109,7 +109,7 @@ func TestManifest_ChangedIdentityNeedsAMigration(t *testing.T) {
 			require.Contains(t, d.Run(p, "manifest", "show"), "ticket 7")
 			require.Equal(t, 1, d.consume(p, "m1", change)["duplicate"])
 			require.Equal(t, []string{"m1"}, d.Services.Stored())
-			require.Contains(t, d.Run(p, "get", "m1"), "A-1")
+			require.Contains(t, d.Run(p, "get", "m1", "-o=json"), "A-1")
 
 			d.rejects(p, 2, "consumer manifest", "run")
 		})
@@ -183,7 +183,7 @@ func TestManifest_SubscriptionKeepsItsFirstSpelling(t *testing.T) {
 
 	require.Equal(t, 1, d.consume(p, "pay-1", "--subscription=billing")["duplicate"])
 	require.Equal(t, []string{"~for.Billing.pay-1"}, d.Services.Stored())
-	require.Contains(t, d.Run(p, "get", "pay-1", "--subscription=BILLING"), "~for.Billing.pay-1")
+	require.Contains(t, d.Run(p, "get", "pay-1", "--subscription=BILLING", "-o=json"), "~for.Billing.pay-1")
 }
 
 func TestManifest_SubscriptionNameIsReservedForOneTopic(t *testing.T) {

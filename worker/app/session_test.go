@@ -165,7 +165,7 @@ func TestSubscription_SupportsEveryReviewCommand(t *testing.T) {
 	require.Len(t, env.Services.Stored(), 3+len(actionsOf(env)))
 
 	env.Run(p, "deadletter", "import", file("kept.jsonl"), "--execute", "--reason", "wanted after all")
-	require.Contains(t, env.Run(p, "get", "e-0"), "~for.billing.e-0")
+	require.Contains(t, env.Run(p, "get", "e-0", "-o=json"), "~for.billing.e-0")
 	c, err := env.Services.Broker.Counts("order-events/Subscriptions/shipping")
 	require.NoError(t, err)
 	require.Equal(t, 4, c.Active, "the other subscription has its copies and no more")

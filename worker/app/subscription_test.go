@@ -61,8 +61,10 @@ func TestSubscriptions_EachProcessAMessage(t *testing.T) {
 	require.Equal(t, []int{1, 2, 1, 2}, []int{one["created"], one["duplicate"], other["created"], other["duplicate"]},
 		"each once, in one container")
 	require.Len(t, env.Services.Stored(), 2)
-	require.Contains(t, env.Run(subscriber(), "get", "e-1"), "~for.billing.e-1", "the subscription is the consumer")
-	require.Contains(t, env.Run(subscriber(), "get", "e-1", "--subscription", "shipping"), "~for.shipping.e-1")
+	require.Contains(t, env.Run(subscriber(), "get", "e-1", "-o=json"), "~for.billing.e-1",
+		"the subscription is the consumer")
+	require.Contains(t, env.Run(subscriber(), "get", "e-1", "--subscription", "shipping", "-o=json"),
+		"~for.shipping.e-1")
 }
 
 func TestSubscriptions_SupportReview(t *testing.T) {
@@ -85,7 +87,7 @@ func TestSubscriptions_SupportReview(t *testing.T) {
 		return worker.Create(worker.Document{Type: "event", Content: m.Body}), nil
 	})
 	require.Contains(t, env.Run(healed, "deadletter", "reprocess", "1", "--reason", "healed"), "reprocess")
-	require.Contains(t, env.Run(healed, "get", "e-1"), "~for.billing.e-1")
+	require.Contains(t, env.Run(healed, "get", "e-1", "-o=json"), "~for.billing.e-1")
 	require.Contains(t, env.Run(healed, "deadletter", "log", "-o", "json"), "order-events/Subscriptions/billing")
 	require.Contains(t, env.Run(healed, "deadletter", "list"), "no dead letters")
 }

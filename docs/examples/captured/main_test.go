@@ -78,7 +78,8 @@ func TestCaptured_DuplicatesPayOnce(t *testing.T) {
 	}))
 	require.Equal(t, 1, counts["created"]+more["created"]+counts["own_write"]+more["own_write"])
 	require.Equal(t, 49, counts["duplicate"]+more["duplicate"])
-	require.Regexp(t, `outcome +{"status":"PAID"}`, env.Run(program, "get", "M42", "--partition-value", "913"),
+	require.Regexp(t, `"outcome": {\s+"status": "PAID"`,
+		env.Run(program, "get", "M42", "--partition-value", "913", "-o=json"),
 		"the inbox record holds the outcome")
 }
 

@@ -275,8 +275,8 @@ func TestCharge_ReconcilesLostResponse(t *testing.T) {
 	require.Equal(t, 1, fake.tried("declined~part.charge"), "a decline is final")
 
 	require.Empty(t, env.DeadLetters())
-	require.Regexp(t, `outcome +{"declined":true}`, env.Run(p, "get", "declined"))
-	require.Regexp(t, `outcome +{"charge":"ch_\d"}`, env.Run(p, "get", "response lost"))
+	require.Regexp(t, `"outcome": {\s+"declined": true`, env.Run(p, "get", "declined", "-o=json"))
+	require.Regexp(t, `"outcome": {\s+"charge": "ch_\d"`, env.Run(p, "get", "response lost", "-o=json"))
 }
 
 func TestCharge_OperatorResolvesClaim(t *testing.T) {
@@ -292,7 +292,7 @@ func TestCharge_OperatorResolvesClaim(t *testing.T) {
 	env.WaitUntilSettled(time.Minute)
 	w.Stop()
 	require.Len(t, env.DeadLetters(), 2)
-	require.Regexp(t, `claim +attempt 1, since .*, expired`, env.Run(p, "get", "pay-1"))
+	require.Regexp(t, `status +claim-in-doubt`, env.Run(p, "get", "pay-1"))
 
 	numbers := map[string]string{}
 	dead, err := env.Services.Broker.Messages(env.Services.Queue.Name + "/$DeadLetterQueue")
@@ -321,7 +321,7 @@ func TestCharge_OperatorResolvesClaim(t *testing.T) {
 		`{"charge":"ch_0"}`, "--reason", "it is in the ledger"), "resolved")
 	require.Contains(t, env.Run(p, "deadletter", "resolve", numbers["pay-2"], "--as", "not-done", "--reason", "asked"),
 		"released")
-	require.Regexp(t, `outcome +{"charge":"ch_0"}`, env.Run(p, "get", "pay-1"))
+	require.Regexp(t, `"outcome": {\s+"charge": "ch_0"`, env.Run(p, "get", "pay-1", "-o=json"))
 
 	var stored struct{ Receipt receipt }
 	env.Document("pay-1~part.receipt", &stored)

@@ -76,9 +76,9 @@ func TestPayments_ReprocessAndDiscard(t *testing.T) {
 
 	p := program(payments{accountOpen: accountOpen})
 	env := newShop(t, p)
-	shown := env.Run(p, "get", "pay-1")
+	shown := env.Run(p, "get", "pay-1", "-o=json")
 	for _, want := range []string{
-		`program +shop-payments`, `type +payment`, `name +debit`, `"amount": -4000`, `name +credit`,
+		`"program": "shop-payments"`, `"type": "payment"`, `"name": "debit"`, `"amount": -4000`, `"name": "credit"`,
 	} {
 		require.Regexp(t, want, shown)
 	}
@@ -90,7 +90,7 @@ func TestPayments_ReprocessAndDiscard(t *testing.T) {
 
 	open := program(payments{accountOpen: func(context.Context, string) error { return nil }})
 	env.Run(open, "deadletter", "reprocess", sequenceArg(dead["pay-4"]), "--reason", "the account is open again")
-	require.Regexp(t, `name +credit`, env.Run(p, "get", "pay-4"))
+	require.Regexp(t, `"name": "credit"`, env.Run(p, "get", "pay-4", "-o=json"))
 
 	env.Run(p, "deadletter", "discard", sequenceArg(dead["pay-2"]), "--reason", "agreed with the sender",
 		"--accept-warning",
@@ -142,7 +142,7 @@ func TestPayments_OtherProgramCannotReprocess(t *testing.T) {
 		code, _, _ := env.Command(p, "", "get", id)
 		require.Equal(t, 4, code, "nothing was stored")
 	}
-	require.Regexp(t, `program +shop-payments`, env.Run(orders, "get", "pay-1"), "reading is allowed")
+	require.Regexp(t, `"program": "shop-payments"`, env.Run(orders, "get", "pay-1", "-o=json"), "reading is allowed")
 }
 
 // sequenceArg formats a dead letter's sequence number for the command line.

@@ -50,7 +50,7 @@ func TestLookup_ExplainsEachState(t *testing.T) {
 	v := pagetest.StartWithPendingWork(t, &pagetest.Outbox{}).Visit()
 
 	for key, want := range map[string]string{
-		"1002":   "verdict committed",
+		"1002":   `verdict neutral">committed`, // it also has a conflict
 		"+1003+": "verdict never-applied",
 		"1010":   "verdict claim-in-doubt",
 		"1012":   "is stopped until dead letter 7 is resolved",

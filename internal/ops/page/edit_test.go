@@ -40,7 +40,7 @@ func TestEdit_AppliesOnlyThePreviewedChange(t *testing.T) {
 	require.Equal(t, 4, w.Dead())
 
 	_, body := v.Get("/lookup?key=1002")
-	require.Contains(t, body, "The corrected message is stored as 1002-b")
+	require.Contains(t, body, "The corrected message is 1002-b")
 }
 
 func TestPages_NeverContainRawControlCharacters(t *testing.T) {

@@ -190,6 +190,7 @@ func (s *story) put(m *generated) {
 
 func (s *story) log(m *generated, e journal.Entry) {
 	e.ID, e.ActionID, e.State, e.At, e.Queue = m.id, m.id, journal.Done, time.Now(), "orders"
+	e.Actor, e.Why = "support", "test"
 	e.MessageID, e.DocumentID, e.Partition = m.id, m.documentID, "a"
 	require.NoError(s.t, s.journal.Append(s.t.Context(), e))
 }

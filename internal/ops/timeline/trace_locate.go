@@ -122,7 +122,7 @@ func (s *search) locatePartitions(ctx context.Context) {
 
 // locateDocument seeks the value as the ID of a handler's own document, where
 // [search.locatePartitions] has not.
-func (s *search) locateDocument(ctx context.Context) {
+func (s *search) locateDocument(ctx context.Context, searched []source.Location) {
 	if s.Value == "" || s.qualified() || s.Settings.Unpartitioned || s.Settings.NeedsPartition() && s.Partition == "" {
 		return
 	}
@@ -134,8 +134,11 @@ func (s *search) locateDocument(ctx context.Context) {
 	found, _ := s.Store.FindPartitions(ctx, []string{s.Value})
 	for _, partition := range found[s.Value] {
 		// A sought ID has been read from the store, which knows that a released claim counts as absent.
-		read := slices.Contains(s.locations, source.Location{Partition: partition, DocumentID: s.Value})
-		if !read && (s.Partition == "" || s.Partition == partition) {
+		read := slices.Contains(searched, source.Location{Partition: partition, DocumentID: s.Value})
+
+		// Unless partitions are shared, each is named after a message, which may be another consumer's.
+		_, foreign := s.foreignConsumer(partition)
+		if !read && (s.Partition == partition || !s.Settings.Partitioned() && !foreign) {
 			s.documentIn = append(s.documentIn, partition)
 		}
 	}

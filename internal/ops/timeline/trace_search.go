@@ -47,15 +47,16 @@ func (t Tracer) search(ctx context.Context, l Lookup, r reading) Trace {
 	s.locatePartitions(ctx)
 	s.searchStore(ctx)
 
-	if searched := len(s.locations); !s.trace.Conclusive() && s.locateByContent(ctx) {
-		s.locations = s.locations[searched:]
+	searched := s.locations
+	if !s.trace.Conclusive() && s.locateByContent(ctx) {
+		s.locations = s.locations[len(searched):]
 		s.trace.Events = []Event{}
 		s.trace.Record = source.Location{}
 		s.searchJournal(ctx)
 		s.searchStore(ctx)
 	}
 	if len(s.trace.Events) == 0 {
-		s.locateDocument(ctx)
+		s.locateDocument(ctx, searched)
 	}
 
 	return s.result()
@@ -83,7 +84,7 @@ func (s *search) result() Trace {
 		if e.inbox || t.Type == "" {
 			t.Type = cmp.Or(e.label, t.Type)
 		}
-		if len(t.Partitions) > 1 && e.partition != "" {
+		if len(t.Partitions) > 1 && slices.Contains(t.Partitions, e.partition) {
 			t.Events[i].plain = fmt.Sprintf("In %s: %s", s.PartitionValue(e.partition), e.Text())
 		}
 	}

@@ -155,10 +155,9 @@ func raceForBikes(f *fixture, store worker.Store, rent renter) {
 	require.Regexp(t, `(?s)request `+loser+` from web.*unfinished.*charge, result "ch_1".*claims close`,
 		f.Run(f.program, "claims", "list"))
 	for _, args := range [][]string{{id}, {id, "--partition-value", "L"}, {loser, "--caller", "web"}} {
-		require.Regexp(t, `(?s)claim-unfinished.*charge: "ch_1"`, f.Run(f.program, append([]string{"get"}, args...)...))
+		require.Regexp(t, `(?s)status +claim-unfinished\n.*step charge: done`,
+			f.Run(f.program, append([]string{"get"}, args...)...))
 	}
-
-	require.Regexp(t, `(?s)cause and effect.*: claim-unfinished`, f.Run(f.program, "get", id))
 
 	require.Equal(t, http.StatusConflict, post(0, loser, "a").Code)
 	retried, err := store.Find(t.Context(), "L", id)

@@ -4,14 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/internal/ops/timeline"
-	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/pgstore/pgtest"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
@@ -93,22 +91,20 @@ func followsBooking(t *testing.T, s *apptest.Service) {
 	require.Equal(t, timeline.StageSent, sent[0].Sent[0].State)
 
 	text := s.Run("get", "b1")
-	require.Regexp(t, `session +east`, text)
+	require.NotContains(t, text, "~", "no ID is encoded")
+	require.Contains(t, s.Run("get", "b1", "-o=json"), `"sessionId": "east"`)
 	require.Contains(t, text, "--source payments deadletter show 2")
 	require.Regexp(t, `(?i)sent by +b1`, s.Run("--source=payments", "deadletter", "show", "2"))
 
 	// The first source has no partitions, and its commit is not a plain success.
-	require.Regexp(t, `remark +follow-up-failed`, text)
+	require.Regexp(t, `status +committed, follow-up-failed`, text)
 	listed := s.Run("get", "Zürich 7")
-	require.Regexp(t, `i 1 .* committed `, listed)
-	require.Regexp(t, `i 2 .* rejected .*\n.*CardDeclined.*\n.*--source payments deadletter show 2`, listed)
+	require.Regexp(t, `i 1 .* committed\n`, listed)
+	require.Regexp(t, `i 2 .* rejected\n.*CardDeclined.*\n.*--source payments deadletter show 2`, listed)
 
-	// The suggested command leads to the effect, and from there back to its cause.
-	_, command, _ := strings.Cut(text, "--source payments get ")
-	command, _, _ = strings.Cut(command, "\n")
+	// An effect leads back to its cause.
 	args := []string{"--source=payments", "get", sent[0].DocumentID}
-	if !strings.HasSuffix(command, textfmt.ShellWord(sent[0].DocumentID)) {
-		require.Contains(t, command, "--partition-value="+textfmt.ShellWord(sent[0].Partition))
+	if sent[0].Partition != "" {
 		args = append(args, "--partition-value="+sent[0].Partition)
 	}
 

@@ -74,18 +74,30 @@ func listsEveryOutcome(t *testing.T, shop *giftcard.Shop) {
 	listed := text(0, "6001")
 	require.NotContains(t, listed, "status  ", "the card's own document is not a commit")
 	for _, want := range []string{
-		`r2 +Redeem +rejected .*\n.*InsufficientFunds.*the balance is 50.00.*\n.*deadletter show 2\n`,
+		`r2 +Redeem +rejected\n.*InsufficientFunds.*the balance is 50.00.*\n.*deadletter show 2\n`,
 		`(?s)r3 +\S+ +committed.*r3 +Redeem +conflict`,
-		`r4 .* committed, follow-up-waiting .*\n.*Receipt has not been sent(?s:.*)outbox-pending .*\n.*to mail`,
-		`r5 +Redeem +claim-in-doubt .*\n.*step "payout" for partition 6001`,
+		`r4 .* committed, follow-up-waiting\n.*Receipt has not been sent(?s:.*)outbox-pending\n.*to mail`,
+		`r5 +Redeem +claim-in-doubt\n.*step "payout" for partition 6001`,
 		`(?s)r6 [^\n]* committed, follow-up-failed.*AwardPoints, sent by r6.*UnknownMember`,
 	} {
 		require.Regexp(t, want, listed)
 	}
 
+	for key, status := range map[string]string{
+		"r1": "committed", "r3": "committed; conflict", "r4": "committed, follow-up-waiting", "r5": "claim-in-doubt",
+	} {
+		require.Regexp(t, "^message +"+key+"\ntype +Redeem\nstatus +"+status+"\n", text(0, key))
+	}
+
+	if shop.Program.Changes { // only Cosmos DB has documents
+		require.Regexp(t, `(?s)^document +card-6010\npartition +6010\n.*r7 +Redeem +rejected`, text(0, "card-6010"))
+		require.NotContains(t, text(0, "card-6010"), "committed")
+		require.Equal(t, timeline.RemarkDocument, get(0, "card-6010").Remark)
+	}
+
 	require.Equal(t, timeline.RemarkFollowUpWaiting, get(0, "r4").Remark)
 	require.Equal(t, timeline.RemarkFollowUpFailed, get(0, "r6").Remark)
-	require.Regexp(t, `(?s)Z  received .*Z  claim-in-doubt .*Z  dead-lettered `, text(0, "r5"))
+	require.Regexp(t, `(?s)Z  received .*Z  claim-in-doubt .*Z  claim-in-doubt `, text(0, "r5"))
 	require.Contains(t, text(4, "r2"), "the balance is 50.00")
 
 	// A card without a record has its dead letter, whichever way it is asked for.
@@ -106,6 +118,6 @@ func listsEveryOutcome(t *testing.T, shop *giftcard.Shop) {
 
 	sequence := fmt.Sprint(get(4, "6010").Listing.Entries[0].DeadLetter)
 	shop.Run(shop.Program, "deadletter", "discard", sequence, "--reason=a test card", "--accept-warning")
-	require.Regexp(t, `r7 +Redeem +discarded .*\n.*"a test card".*UnknownCard`, text(4, "6010"))
+	require.Regexp(t, `r7 +Redeem +discarded\n.*"a test card".*UnknownCard`, text(4, "6010"))
 	require.Equal(t, states(all), states(get(0, "6001")))
 }

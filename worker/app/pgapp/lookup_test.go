@@ -34,19 +34,19 @@ func TestLookup_FindsRequestsAndPartitions(t *testing.T) {
 
 	get := f.serve().get
 	for _, value := range []string{"k1", "~for.billing.~event.request:web.k1", "'request k1 from web' "} {
-		require.Regexp(t, `(?s)message +request k1 from web\n.*refunded`, f.ok("get", value))
+		require.Regexp(t, `message +request k1 from web\ntype +POST /refunds\nstatus +committed\n`, f.ok("get", value))
 		require.Contains(t, get("/lookup?key="+url.QueryEscape(value)), "All messages in ada l")
 	}
 	f.ok("get", "k1", "--caller", "web")
 	f.run(4, "get", "k1", "--caller", "app")
 
 	require.Contains(t, f.run(4, "get", "m1"), "by its MessageId only with the partition value")
-	require.Contains(t, f.ok("get", "m1", "--partition-value", "ada l"), "~for.billing.~number.5")
+	require.Contains(t, f.ok("get", "m1", "--partition-value", "ada l", "-o=json"), "~for.billing.~number.5")
 
 	for _, value := range []string{"ada l", "ada~20l"} {
 		listed := f.ok("get", value)
-		require.Regexp(t, ` 5 +- +committed .*\n.*request k1 from web +POST /refunds`, listed)
-		require.NotContains(t, listed, "number.6")
+		require.Regexp(t, ` 5 +- +committed\n.*request k1 from web +POST /refunds`, listed)
+		require.NotContains(t, listed, " 6 ")
 		require.Contains(t, get("/lookup?key="+url.QueryEscape(value)), "POST /refunds")
 	}
 

@@ -73,7 +73,7 @@ func TestCommandsThatOnlyLook_WorkWithoutWriting(t *testing.T) {
 
 		for command, want := range map[string]string{
 			"get m1":                           "committed",
-			"get paid --caller web":            "ch_1",
+			"get paid --caller web -o json":    "ch_1",
 			"get doubt --caller web":           "charge",
 			"claims list":                      "doubt",
 			"outbox list":                      "missing",

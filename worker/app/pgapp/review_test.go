@@ -235,7 +235,7 @@ func TestConflict_WithoutBodiesNamesTheSetting(t *testing.T) {
 	require.Contains(t, f.run(4, "deadletter", "diff", "2"), want)
 	require.Contains(t, f.serve().get("/messages/2"), want)
 	require.Contains(t, f.DeadLetters()[0].Description, "WORKER_KEEP_BODIES")
-	require.NotContains(t, f.ok("get", "m1"), `"cents"`)
+	require.NotContains(t, f.ok("get", "m1", "-o=json"), "cents")
 }
 
 func TestConflict_WithBodiesShowsTheDifference(t *testing.T) {
@@ -246,7 +246,7 @@ func TestConflict_WithBodiesShowsTheDifference(t *testing.T) {
 	shown := f.ok("deadletter", "show", "2")
 	require.NotContains(t, shown, "not kept")
 	require.Contains(t, shown, "deadletter diff")
-	require.Contains(t, f.ok("get", "m1"), `"cents": 5`)
+	require.Contains(t, f.ok("get", "m1", "-o=json"), `\"cents\":5`)
 
 	get := f.serve().get
 	require.Contains(t, get("/messages/2"), "Differences")
@@ -322,7 +322,7 @@ func TestGet_NeedsNoPartitionValue(t *testing.T) {
 	f.deliver("m1", `{"id":"a"}`, "m1", `{"id":"b"}`)
 
 	out := f.ok("get", "m1")
-	require.Equal(t, 1, strings.Count(out, "Stored as"), out)
+	require.Equal(t, 1, strings.Count(out, "It was applied."), out)
 	require.Contains(t, out, "dead-lettered")
 	require.NotContains(t, out, "incomplete")
 	require.Contains(t, f.ok("deadletter", "list"), "conflict")

@@ -174,7 +174,7 @@ func TestRun_ServesBothStores(t *testing.T) {
 	w.Stop()
 
 	require.Equal(t, 5, f.count("SELECT sum(cents) FROM invoices"))
-	require.Contains(t, f.Run(f.program, "get", "m1", "--source", "orders"), "request units")
+	require.Contains(t, f.Run(f.program, "get", "m1", "--source", "orders", "-o=json"), `"documents"`)
 	f.ok("get", "m1", "--source", "billing")
 }
 

@@ -49,8 +49,8 @@ KEY is whatever you have been given:
   - A MessageId, the value that WORKER_KEY selects, a request's key, or any ID from the log or from
     another command. You get the message's status, its timeline, what caused it and what it sent.
     For an outgoing message that was not found itself, you get its sender.
-  - A partition value, or in Cosmos DB the ID of a document. You get the partition's messages and
-    requests, each with its state and the reason for it.
+  - A partition value, or the ID of an item that a handler has stored, unless that is a row of your
+    own tables. You get the partition's messages and requests, each with its state and the reason.
 
 KEY is tried as a key first, and with --kind as nothing else. Upper and lower case must match. Write
 a composite key as the JSON array of its values, in the order of WORKER_KEY, such as '["e-7",2]'.
@@ -61,11 +61,11 @@ The answer names any place that could not be searched completely. The queues are
 Service Bus is configured. Without --partition-value, all partitions are searched, which needs
 permission to query.
 
--o json adds what is stored: the exact IDs, the hash, the outcome, the results of the steps, the
-documents, and the message's body if it is kept, as with WORKER_KEEP_BODIES=true.
+-o json adds what is stored: the exact IDs, the hash, the outcome, the results of the steps, and
+the message's content if it is kept, as with WORKER_KEEP_BODIES=true.
 
-Exit codes: 0 a record or document is stored for KEY (it may be only a claim), 1 the store cannot be
-read, 2 invalid usage or configuration, 4 nothing is stored for KEY (what was found is still printed).`,
+Exit codes: 0 something is stored for KEY (it may be only a claim), 1 the store cannot be read, 2
+invalid usage or configuration, 4 nothing is stored for KEY (what was found is still printed).`,
 		Example: h.ExpandName("  {program} get 1042\n  {program} get 1042 -o json\n" +
 			"  {program} get k1 --caller web\n  {program} get M42 --partition-value 913\n" +
 			"  {program} get --partition-value 913 --newest-first"),

@@ -31,9 +31,9 @@ func NewErase(h Host) *cobra.Command {
 		Use:   "erase [KEY]",
 		Short: "Erase the message content that is stored for a key or a partition",
 		Long: `Erase the message content that is stored for a key or a partition: outcomes, step results, kept
-bodies, the operations of requests, replies, and archived dead letters and outboxes. A repeat of a
-committed message is still a duplicate. The output names what remains, such as dead letters
-and the handler's own data, and the places that were not searched.
+bodies, subjects, the operations of requests, replies, and archived dead letters and outboxes. A
+repeat of a committed message is still a duplicate. The output names what remains, such as dead
+letters and the handler's own data, and the places that were not searched.
 
 Without --execute this is a preview with an estimate. An erasure cannot be undone, and is journalled;
 see deadletter log. It changes nothing while a claim or an outbox is pending, and slows down if the

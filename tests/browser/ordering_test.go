@@ -120,10 +120,7 @@ func TestInABrowser_FollowAnOrderToItsPaymentAndFixIt(t *testing.T) {
 			b.open("/lookup")
 			b.fill("#key", "order-1")
 			b.follow(`#lookup button`)
-			require.Contains(t, b.text("main"), "All messages in berlin")
-			b.inspect("order")
-
-			b.follow(`main a[href*="partition=berlin"]`)
+			require.Contains(t, b.text("main"), "order-1 is a document in the partition berlin")
 			require.Contains(t, b.text(".history"), "request cart-7 from shop")
 			b.inspect("partition")
 

@@ -64,6 +64,7 @@ func TestInABrowser_LookUpEditDiscardAndRestore(t *testing.T) {
 		b.follow(`button[name="apply"]`)
 		require.Equal(t, 4, w.Dead())
 		require.Equal(t, "orders Committed", b.lookUp("1003"))
+		b.run(chromedp.Click(chromedp.CSS("section summary")))
 		require.Contains(t, b.text("pre"), `"amount": 15`)
 
 		b.open("/messages/3")

@@ -28,6 +28,9 @@ func lineageOf(c worker.Commit) worker.Lineage {
 		c.Lineage.Sent = nil
 		c.Lineage.Unlisted = 0
 	}
+	if c.Claim != nil && c.Claim.Released { // it counts as no record, and a subject may be personal data
+		c.Lineage.Subject = ""
+	}
 	return c.Lineage
 }
 

@@ -97,6 +97,9 @@ func (s *Store) committedRow(c worker.Commit) inboxRow {
 // claimedRow returns the row that stores a claim on the message of c.
 func (s *Store) claimedRow(c worker.Commit, claim worker.ClaimRecord, version string) inboxRow {
 	record := recordOf(c)
+	if claim.Released { // it counts as no record, and a subject may be personal data
+		record.Lineage.Subject = ""
+	}
 	record.Claim = &storedClaim{
 		Number:       claim.Number,
 		LeaseSeconds: int64(claim.Lease / time.Second),

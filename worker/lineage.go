@@ -29,7 +29,7 @@ const (
 type Lineage struct {
 	// Operation is [Request.Operation] without any query string.
 	Operation string `json:"operation,omitempty"`
-	// Subject is the first 128 bytes of [Message.Subject]. It is empty for a request, and if
+	// Subject is [Message.Subject], cut to 128 bytes. It is empty for a request, and if
 	// [Commit.Route] has the message's type.
 	Subject string `json:"subject,omitempty"`
 	// Cause is the record that sent the message, according to the message.

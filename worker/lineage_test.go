@@ -64,7 +64,7 @@ func TestLineage_HasTheSubjectUnlessARouterGivesTheType(t *testing.T) {
 	plain := worker.HandlerFunc(forwarding)
 	routed := worker.Route(worker.BySubject, map[string]worker.Handler{subject: plain}, worker.RejectUnknown)
 
-	for want, handler := range map[string]worker.Handler{subject[:128]: plain, "": routed} {
+	for want, handler := range map[string]worker.Handler{subject[:125] + "…": plain, "": routed} {
 		withLineageBank(t, func(b *bank, _ *sentMessages) {
 			m := bankMessage("m", `{}`)
 			m.Subject = &subject
@@ -240,9 +240,7 @@ func TestLineage_AddsNothingToPlainCreate(t *testing.T) {
 		b.options.InboxRecords = false
 		create := returning(worker.Create(worker.Document{Type: "order", Content: []byte(`{}`)}), nil)
 
-		m := received("1042", `{}`)
-		m.Subject = new("OrderPlaced")
-		r := b.replica(create).Process(b.Context(), m)
+		r := b.replica(create).Process(b.Context(), received("1042", `{}`))
 		require.Equal(b, worker.Created, r.Judgement)
 
 		request, _ := b.stored("1042")["request"].(map[string]any)

@@ -48,8 +48,7 @@ func TestErase_LeavesNoContentOfAPartitionInTheStore(t *testing.T) {
 		}
 
 		preview := f.run(0, "erase", "--partition-value", "c1")
-		require.Regexp(t, `m1 +outcome, 1 step result, kept body, messages kept for replay`, preview)
-		require.Regexp(t, `m1 +outcome.*subject`, preview)
+		require.Regexp(t, `m1 +outcome, 1 step result, kept body, subject, messages kept for replay`, preview)
 		require.Regexp(t, `request k1 from web +outcome.*operation`, preview)
 		require.Regexp(t, `m5 +archived outbox`, preview)
 		require.Contains(t, preview, "Nothing was done.")

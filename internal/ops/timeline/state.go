@@ -16,7 +16,7 @@ import (
 const StageDocument Stage = "document"
 
 // verdictConflict is the verdict of a message that another one has taken the key from.
-const verdictConflict Stage = "conflict"
+const verdictConflict = "conflict"
 
 const abandonedDetail = "An operator abandoned it during an erasure. It was never applied, and a repeat is not either."
 

@@ -323,7 +323,7 @@ func TestGet_NeedsNoPartitionValue(t *testing.T) {
 
 	out := f.ok("get", "m1")
 	require.Equal(t, 1, strings.Count(out, "It was applied."), out)
-	require.Contains(t, out, "dead-lettered")
+	require.Contains(t, out, "committed; conflict")
 	require.NotContains(t, out, "incomplete")
 	require.Contains(t, f.ok("deadletter", "list"), "conflict")
 }

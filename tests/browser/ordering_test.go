@@ -126,7 +126,8 @@ func TestInABrowser_FollowAnOrderToItsPaymentAndFixIt(t *testing.T) {
 
 			b.follow(`.history a`)
 			request := ask(b, chromedp.Location())
-			require.Regexp(t, `(?si)cart-7.*follow-up failed.*Charge.*rejected.*Timeout.*scheduled`, b.text(".flow"))
+			require.Contains(t, b.text("main h2"), "Committed, follow-up failed")
+			require.Regexp(t, `(?si)cart-7.*Charge.*rejected.*Timeout.*scheduled`, b.text(".flow"))
 			b.inspect("flow")
 
 			b.follow(`.flow a[href^="/messages/"]`)

@@ -95,7 +95,8 @@ func (w *walk) addEffects(ctx context.Context, v visited) (committed []visited) 
 			v.node.Sent = append(v.node.Sent, n)
 			w.nodes++
 
-			if found, ok := w.resolve(ctx, &effect{SentMessage: m, node: n, sender: v, receiver: s, outbox: outbox}); ok {
+			e := &effect{SentMessage: m, node: n, sender: v, receiver: s, outbox: outbox}
+			if found, ok := w.resolve(ctx, e); ok {
 				committed = append(committed, found)
 			}
 		}

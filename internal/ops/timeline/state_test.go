@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -293,7 +294,7 @@ func (s *story) checkMessage(m *generated, listed timeline.History) {
 	states, green := statesIn(listed, m)
 	require.NotEmpty(t, states, about)
 	require.Regexp(t, "^"+m.state+"(, follow-up-[a-z]+)?$", states[0], about)
-	require.Equal(t, slices.DeleteFunc([]string{states[0], m.copy}, func(s string) bool { return s == "" }), states, about)
+	require.Equal(t, m.copy, strings.Join(states[1:], " "), about)
 	require.Equal(t, wantGreen, green, about)
 
 	for _, l := range []timeline.Lookup{

@@ -22,11 +22,8 @@ func newDiff(h Host) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: `Compare a dead letter with the first message's body, using the stored fingerprint settings.
 That needs WORKER_KEEP_BODIES=true, or a handler that stores the body unchanged. Otherwise the
-message is compared with the handler's document, which includes the handler's own members. If there
-is none, the recorded outcome is shown.
-
-On Cosmos DB, WORKER_KEEP_BODIES keeps neither a large body nor that of a commit WithoutRecord. It
-turns on separate inbox records, so it does not suit a container that is partitioned on /id.
+message is compared with the content that the handler has stored, which includes the handler's own
+members. If there is none, the recorded outcome is shown.
 
 Exit codes: 0 equal, 3 different, 4 nothing is stored or the two cannot be compared.`,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -123,9 +123,8 @@ that resolves or closes it. Committed keys with a call in doubt follow them; a w
 store needs an index to find them all. Read-only. JSON output adds the idempotency keys, which another
 system knows only if the handler sends them.
 
-On Cosmos DB, the list needs permission to query, and the indexes that check names. On PostgreSQL,
-it needs schema version 3, and version 4 to find the committed keys in a large inbox. A claim that
-the list misses can still be resolved or closed with --partition-value.
+The list needs permission to query, and the store's current indexes. A claim that it misses can
+still be resolved or closed with --partition-value.
 
 Exit codes: 0 success (also for an empty list), 1 the list is incomplete, 2 invalid settings or
 arguments.`,

@@ -19,7 +19,8 @@ func (c *checker) checkLeftovers() {
 
 	for _, d := range c.afterQuietDay {
 		s := decode(history.Write{ID: d.ID, Body: []byte(d.Body)})
-		finished := s.committed() || s.Request.Claim.Released && !c.scenario.faulty() && c.wasDeclined(s)
+		declined := s.Request.Claim.Released && !c.scenario.faulty() && c.wasDeclined(s)
+		finished := declined || s.committed() && !s.committedInDoubt() // a doubt is kept for the operator
 		if s.Type == "fence" || s.keptReply() || finished && c.recordsExpire {
 			c.misses.add("never expires", "%s in %s", d.ID, d.Partition)
 		}

@@ -22,6 +22,8 @@ type incomingMessage struct {
 	isRequest bool
 	// sent is the body of an HTTP request as its client sent it, and otherwise zero.
 	sent sentBody
+	// deadLettered is true if the message is in the dead-letter queue or about to be moved there.
+	deadLettered bool
 
 	// path holds the type by which each router has chosen the handler.
 	path  route
@@ -54,6 +56,12 @@ func newIncomingMessage(p *Pipeline, m *Message, isRequest bool) incomingMessage
 			EmbeddedRecords: p.manifest.view.Load().embeddedRecords,
 		},
 	}
+}
+
+// retriedByOperator reports whether the message is a reprocessed or resubmitted dead letter.
+func (a *incomingMessage) retriedByOperator() bool {
+	_, resubmitted := a.message.ApplicationProperties[PropertyResubmitCount]
+	return a.deadLettered || resubmitted
 }
 
 // withNewAttempt returns a copy whose commit has an ID that no earlier write has carried.

@@ -52,10 +52,14 @@ type located struct {
 
 // find returns the inbox record of a, from the first earlier location that has one, or else from
 // the current location. a is nil if the message cannot be read.
+//
+// Other content under a coarser key comes last, and counts only if a is a copy of it. An operator
+// may have decided that a is not, and its duplicates must then find the record that a has left.
 func (l *locator) find(ctx context.Context, a *incomingMessage) (located, error) {
 	p := l.pipeline
 
 	var other identity.Key
+	var original located // of which a is a changed copy
 	for _, at := range l.earlier {
 		if at.err != nil {
 			return located{}, &MisconfiguredError{
@@ -71,8 +75,11 @@ func (l *locator) find(ctx context.Context, a *incomingMessage) (located, error)
 			return located{}, err
 		case record.outside(cmp.Or(at.partition, record.DocumentID)), record.ordinary(), p.manifest.foreign(&record):
 			// It belongs to another partition or program, or is no inbox record.
-		case a != nil && l.refines(at) && at.refinement.separates(*a, at.location, record):
+		case a != nil && l.refines(at) && holdsOtherContent(*a, at.location, record):
 			other = at.key
+			if at.refinement.isCopy(*a, record) {
+				original = located{record: record, earlier: &at}
+			}
 		default:
 			at.superseded, err = l.supersedes(ctx, at, record)
 			if err != nil {
@@ -83,6 +90,9 @@ func (l *locator) find(ctx context.Context, a *incomingMessage) (located, error)
 	}
 
 	record, err := p.find(ctx, l.home.partition, l.homeID)
+	if original.earlier != nil && (errors.Is(err, ErrNotFound) || err == nil && record.ordinary()) {
+		return original, nil
+	}
 	return located{record: record, other: other}, err
 }
 
@@ -168,12 +178,13 @@ func newRefinement(former, current admission.KeySource) *refinement {
 	return &refinement{added: added}
 }
 
-// separates reports whether a record under the former key of a is the commit of another message.
+// holdsOtherContent reports whether a record under the former key of a is the commit of another
+// message or of a changed copy.
 //
 // A claim never is, because its calls may be those of a changed copy of a, and it has not ended.
 // Neither is a record that cannot be compared as the current settings would compare it: a duplicate
 // could differ from it in a member that is now ignored.
-func (f *refinement) separates(a incomingMessage, former location, r Record) bool {
+func holdsOtherContent(a incomingMessage, former location, r Record) bool {
 	if r.Claim != nil || r.Erased || r.Fingerprint == nil {
 		return false
 	}
@@ -182,22 +193,28 @@ func (f *refinement) separates(a incomingMessage, former location, r Record) boo
 	}
 
 	a.relocate(former)
-	return a.judge(Outcome{Existing: &r}).judgement == Conflict && !sameMessage(a.commit, r) && !f.agree(a.message, r)
+	return a.judge(Outcome{Existing: &r}).judgement == Conflict && !sameMessage(a.commit, r)
 }
 
-// agree reports whether a record shows that its message had the same added parts as m. Then m is a
-// changed copy, which is a conflict under either key. A record has no properties, and often no
-// body. A document that the handler has shaped stands in for the body, since at worst that keeps a
-// conflict.
-func (f *refinement) agree(m Message, r Record) bool {
+// isCopy reports whether a counts as a changed copy of the message that r records, which is a
+// conflict under either key. The added parts decide if r shows them. A record has no properties,
+// and often no body, but a document that the handler has shaped stands in for the body.
+//
+// Otherwise only the MessageId is left. A sender that retries with a new timestamp and one that
+// uses the order's ID for each shipment look the same, so that takes an operator's decision.
+func (f *refinement) isCopy(a incomingMessage, r Record) bool {
 	body := r.Body
 	if body == nil {
 		body = r.Content
 	}
 
-	stored, known := f.read(r.MessageID, body)
-	arrived, _ := f.read(m.MessageID, m.Body)
-	return known && stored == arrived
+	stored, shown := f.read(r.MessageID, body)
+	if !shown {
+		return r.MessageID == a.message.MessageID && !a.retriedByOperator()
+	}
+
+	arrived, _ := f.read(a.message.MessageID, a.message.Body)
+	return stored == arrived
 }
 
 func (f *refinement) read(messageID string, body []byte) (parts identity.Key, ok bool) {
@@ -210,5 +227,6 @@ func describeOther(key identity.Key) string {
 	if key == (identity.Key{}) {
 		return ""
 	}
-	return fmt.Sprintf("Different content was committed under its former key %s, and counts as another message.", key)
+	return fmt.Sprintf("Different content was committed under its former key %s. "+
+		"If this is a changed copy of that message, reprocessing applies it a second time.", key)
 }

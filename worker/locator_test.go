@@ -11,6 +11,7 @@ import (
 	"github.com/orderworker/orderworker/cosmosstore"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
+	"github.com/orderworker/orderworker/worker/reason"
 )
 
 const (
@@ -51,7 +52,10 @@ func TestMigration_RecordUnderFormerKey(t *testing.T) {
 		id, body      string
 		want          worker.Judgement
 	}{
-		"another shipment": {from: byOrder, to: byShipment, id: "1", body: secondShipment, want: worker.Created},
+		"another shipment": {from: byOrder, to: byShipment, id: "2", body: secondShipment, want: worker.Created},
+		"another shipment than the kept body, with its MessageId": {
+			from: "message-id", to: byShipment, before: keepBodies, id: "1", body: secondShipment, want: worker.Created,
+		},
 		"another shipment than the kept body": {
 			from: byOrder, to: byShipment, before: keepBodies, id: "2", body: secondShipment, want: worker.Created,
 		},
@@ -101,6 +105,36 @@ func TestMigration_RecordUnderFormerKey(t *testing.T) {
 				b.useKey(tt.to)
 				require.Equal(b, tt.want, b.ship(booking(10), 2, tt.id, tt.body).Judgement)
 			})
+		})
+	}
+}
+
+func TestMigration_ReusedMessageIDIsLeftToTheOperator(t *testing.T) {
+	t.Parallel()
+
+	for _, keys := range [][2]string{
+		{"message-id", byOrder},
+		{"message-id", "message-id,body:/shipment"},
+		{byOrder, byShipment},
+	} {
+		withClaims(t, worker.Intervene, func(b *bank) {
+			b.useKey(keys[0])
+			b.ship(b.topUp(nil), 1, "1", firstShipment)
+
+			b.useKey(keys[1])
+			require.Equal(b, worker.Conflict, b.ship(b.topUp(nil), 2, "1", changedShipment).Judgement, keys)
+			require.Equal(b, worker.Conflict, b.ship(b.topUp(nil), 3, "1", secondShipment).Judgement, keys)
+			b.requireCharges(1)
+
+			reprocess := func(body string) worker.Judgement {
+				m := bankMessage("1", body)
+				m.SequenceNumber = new(int64(3))
+				m.DeadLetterReason = new(reason.ContentConflict)
+				return b.replica(b.topUp(nil)).Process(b.Context(), m).Judgement
+			}
+			require.Equal(b, worker.Duplicate, reprocess(firstShipment), keys)
+			require.Equal(b, worker.Created, reprocess(secondShipment), keys)
+			b.requireCharges(2)
 		})
 	}
 }

@@ -62,10 +62,13 @@ type ManifestStore interface {
 // A Migration is an intended change of program name, consumer, key source or partition source.
 //
 // It moves no records. Instead, a message that was enqueued before the overlap ends is first looked
-// up under the previous settings, and judged against a record found there, unless a finer key shows
-// that to be another message's. The enqueue time decides, so a backlog or a dead letter is covered
-// however late it is processed. Each such message costs one lookup per overlapping generation, and
-// one under the current settings.
+// up under the previous settings, and judged against a record found there. The enqueue time
+// decides, so a backlog or a dead letter is covered however late it is processed. Each such message
+// costs one lookup per overlapping generation, and one under the current settings.
+//
+// If the key has gained a part, a record of other content is no conflict, unless it shows the same
+// value for that part. If it shows no value, a message with the record's MessageId is a conflict
+// until an operator reprocesses it.
 //
 // A write that a stopped worker sent under the old settings may still arrive, and would not collide
 // with a commit under the new ones. Without claims, redeliveries and the messages of sessions

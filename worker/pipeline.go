@@ -133,7 +133,6 @@ func (p *Pipeline) Process(ctx context.Context, m *azservicebus.ReceivedMessage)
 		return t.export(res)
 	}
 
-	t.deadLettered = m.DeadLetterReason != nil
 	t.need.unqueued = opaction.From(ctx).Correction
 	return p.process(ctx, t)
 }
@@ -158,6 +157,7 @@ func (p *Pipeline) beginVerified(ctx context.Context, m *azservicebus.ReceivedMe
 	err := p.manifest.verify(ctx)
 	t := &transaction{incomingMessage: incomingMessage{pipeline: p}}
 	t.admit(m, p.handler)
+	t.deadLettered = m.DeadLetterReason != nil
 
 	switch {
 	case t.refused():
@@ -256,6 +256,7 @@ func (p *Pipeline) Lookup(ctx context.Context, m *azservicebus.ReceivedMessage) 
 	}
 	t := transaction{incomingMessage: incomingMessage{pipeline: p}}
 	t.admit(m, p.handler)
+	t.deadLettered = m.DeadLetterReason != nil
 
 	var readable *incomingMessage
 	if t.admitted {

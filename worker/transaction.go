@@ -55,8 +55,6 @@ type transaction struct {
 
 	// mayRepeat is true if the message may be committed already, as a redelivery may.
 	mayRepeat bool
-	// deadLettered is true if the message is in the dead-letter queue or about to be moved there.
-	deadLettered bool
 	// recheck is true if the next pass must find out whether another delivery has committed.
 	recheck bool
 

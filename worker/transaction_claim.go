@@ -185,12 +185,6 @@ func (t *transaction) consultReconciler(ctx context.Context, r Reconciler, judge
 	return steps.History{}, unresolved
 }
 
-// retriedByOperator reports whether the message is a reprocessed or resubmitted dead letter.
-func (t *transaction) retriedByOperator() bool {
-	_, resubmitted := t.message.ApplicationProperties[PropertyResubmitCount]
-	return t.deadLettered || resubmitted
-}
-
 // reconciler returns the reconciler for the message, or nil.
 func (t *transaction) reconciler() Reconciler {
 	if reconciler := inspect(t.handler, t.message).reconciler; reconciler != nil {

@@ -38,7 +38,7 @@
 //   - Kills, graceful stops under load, and a hung dependency beside healthy routes.
 //   - Duplicate detection, expiry of documents and records, and replicas with different opt-ins.
 //   - Manifest migrations of the consumer, key and partition, also with calls in doubt, and dead
-//     letters and requests that outlast their overlap.
+//     letters and requests that outlast their overlap. Changed copies follow a change of the key.
 //   - An operator who reprocesses, resolves, resubmits, edits, imports, discards, restores, lists
 //     and closes claims, and erases.
 //

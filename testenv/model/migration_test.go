@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 )
@@ -82,10 +83,32 @@ func (d dice) focusOnMovedDoubt(s *scenario) {
 }
 
 // applyKeySourceMigration changes the key source instead of the consumer name in some scenarios.
+// A record cannot show the new key, which is a property. So changed copies follow the migration.
 func (d dice) applyKeySourceMigration(s *scenario) {
-	if s.migration == newConsumer && d.percent(50) {
-		s.migration = oneOf(d, newKeySource, newComposite)
+	if s.migration != newConsumer || !d.percent(50) {
+		return
 	}
+
+	s.migration = oneOf(d, newKeySource, newComposite)
+	for _, m := range s.messages[:3] {
+		changed := *m
+		changed.Amount++
+		changed.at += bursts * burstEvery
+		s.messages = append(s.messages, &changed)
+	}
+}
+
+// warnsOfCopy reports whether an operator is warned that a dead letter may be a changed copy of a
+// message from before the migration, and knows that it is one: no MessageId is used for two orders.
+func (o operator) warnsOfCopy(letter servicebus.Snapshot) bool {
+	if o.migration != newKeySource && o.migration != newComposite {
+		return false
+	}
+
+	item, err := o.reviewer.Find(o.t.Context(), letter.Sequence)
+	require.NoError(o.t, err)
+
+	return strings.Contains(item.Verdict.Meaning(), "changed copy")
 }
 
 // final returns the settings after any migration.

@@ -117,9 +117,15 @@ func (w *world) operate(commands func(operator)) {
 	})
 }
 
-// review takes one action on each dead letter, sensible or not.
+// review takes one action on each dead letter, sensible or not. It heeds only the warning that
+// leaves the guarantee to the operator.
 func (o operator) review(d dice) {
 	for _, letter := range o.snapshots(deadLetters) {
+		if o.warnsOfCopy(letter) {
+			o.discard(letter)
+			continue
+		}
+
 		oneOf(d, o.reprocess, o.reprocess, o.reprocess, o.resubmit, o.discard,
 			o.editBody, o.editKey, o.importFile, o.restore, o.restoreToQueue)(letter)
 		if o.stopSessions && o.remains(letter) {

@@ -34,6 +34,18 @@ func shipping(t *testing.T, p app.Program, f func(*testing.T, *apptest.Service))
 	apptest.TestWith(t, p, passDuplicates, f, "WORKER_KEY=body:/orderId", "WORKER_DUPLICATE_DETECTION_WINDOW=0s")
 }
 
+// forgetful returns a program whose documents do not show the shipment. It rejects shipment 0.
+func forgetful() app.Program {
+	p := subscriber()
+	p.Handler = worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
+		if string(m.Body) == shipment(0) {
+			return worker.Effects{}, worker.Reject("NoSuchShipment", errors.New("shipments begin at 1"))
+		}
+		return worker.Create(worker.Document{Type: "event", Content: []byte(`{"shipped":true}`)}), nil
+	})
+	return p
+}
+
 // migrateKey changes the key of an idle program.
 func migrateKey(s *apptest.Service, key string, flags ...string) {
 	s.Run(append([]string{"manifest", "migrate", "--key=" + key, "--execute", "--reason=test"}, flags...)...)
@@ -106,6 +118,36 @@ func TestFinerKey_LeavesEarlierConflictsToTheOperator(t *testing.T) {
 		s.Run("deadletter", "reprocess", "3", "--reason=test")
 		s.When("m3", "", shipment(3)).ThenDuplicate()
 	})
+}
+
+func TestFinerKey_ReusedMessageIDCanBeReprocessed(t *testing.T) {
+	t.Parallel()
+
+	apptest.TestWith(t, forgetful(), passDuplicates, func(t *testing.T, s *apptest.Service) {
+		s.When("A", "", shipment(1)).ThenCommitted()
+		s.When("A", "", shipment(2)).ThenDeadLettered(reason.ContentConflict)
+		migrateKey(s, "message-id,body:/shipment")
+		s.When("A", "", shipment(3)).ThenDeadLettered(reason.ContentConflict)
+
+		require.Contains(t, s.Run("deadletter", "show", "3"), "changed copy")
+		s.Run("deadletter", "reprocess", "2", "--reason=test")
+		s.Run("deadletter", "resubmit", "3", "--reason=test")
+		for n := 1; n <= 3; n++ {
+			s.When("A", "", shipment(n)).ThenDuplicate()
+		}
+	}, "WORKER_DUPLICATE_DETECTION_WINDOW=0s")
+}
+
+func TestFinerKey_RejectedCopyIsShownWithTheWarning(t *testing.T) {
+	t.Parallel()
+
+	apptest.TestWith(t, forgetful(), passDuplicates, func(t *testing.T, s *apptest.Service) {
+		s.When("A", "", shipment(0)).ThenDeadLettered("NoSuchShipment")
+		s.When("A", "", shipment(1)).ThenCommitted()
+		migrateKey(s, byShipment)
+
+		require.Contains(t, s.Run("deadletter", "show", "1"), "changed copy")
+	}, "WORKER_DUPLICATE_DETECTION_WINDOW=0s")
 }
 
 func TestFinerKey_IsRolledBack(t *testing.T) {

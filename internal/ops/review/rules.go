@@ -83,9 +83,8 @@ var rules = [...]rule{
 		first:    journal.Reprocess,
 		editable: true,
 		meaning:  "This message was not applied: nothing is stored under its key. {detail}",
-		advice: "Reprocess it if it is a new message. If it is a changed copy of the committed one, " +
-			"reprocessing applies that a second time.",
-		discard: Offer{Warning: discardsUnapplied},
+		advice:   "Reprocess it if it is a new message, and otherwise discard it.",
+		discard:  Offer{Warning: discardsUnapplied},
 	},
 	{
 		kind:     NeverApplied,
@@ -93,7 +92,7 @@ var rules = [...]rule{
 		obstacle: HandlerRejected,
 		first:    journal.Edit,
 		editable: true,
-		meaning:  "This message was not applied: the handler rejected it.",
+		meaning:  "This message was not applied: the handler rejected it. {detail}",
 		advice:   "Edit it if it is mistaken, or discard it if the rejection stands.",
 		reprocess: Offer{
 			Label: "Run the handler again",
@@ -107,7 +106,7 @@ var rules = [...]rule{
 		obstacle: DocumentExists,
 		first:    journal.Export,
 		editable: true,
-		meaning:  "This message was not applied: one of the documents it creates already existed.",
+		meaning:  "This message was not applied: one of the documents it creates already existed. {detail}",
 		advice:   freeDocument,
 		reprocess: Offer{
 			Label:    "Reprocess after deleting that document",

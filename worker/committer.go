@@ -23,7 +23,7 @@ type Request struct {
 	// Caller is the authenticated client. It scopes Key, so clients can neither read nor block each
 	// other's requests. It is required; use a constant if there is only one client.
 	Caller string
-	// Key is the caller's idempotency key. Caller and Key together may have 1,000 bytes. It is
+	// Key is the caller's idempotency key. Caller and Key together may have 1,016 bytes. It is
 	// required unless a [Router] ignores the request.
 	Key string
 	// Operation identifies the action and its target, such as "POST /orders/7/cancel". It is

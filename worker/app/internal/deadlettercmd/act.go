@@ -52,12 +52,16 @@ var actHelp = map[journal.Action]struct{ short, long string }{
 	journal.Reprocess: {
 		short: "Reprocess dead letters in place and remove each after it commits",
 		long: `Runs the worker's admission, handler and commit on each dead letter. The message does not return to
-the queue, so duplicate detection cannot drop it and no other subscriber receives it.`,
+the queue, so duplicate detection cannot drop it and no other subscriber receives it.
+WORKER_HANDLER_TIMEOUT limits the handler here too.`,
 	},
 	journal.Resubmit: {
 		short: "Send dead letters back to the queue and remove each after its copy arrives",
 		long: `The copy has the same body, properties and MessageId. A resubmit is not allowed if the copy would be
-dropped, dead-lettered again or delivered to other subscribers. Prefer reprocess.`,
+dropped, dead-lettered again or delivered to other subscribers. Prefer reprocess.
+
+A copy has arrived once it is found in the queue, the dead-letter queue or the store. Otherwise the
+result is not-seen, and the dead letter stays.`,
 	},
 	journal.Discard: {
 		short: "Archive and remove dead letters without processing them",

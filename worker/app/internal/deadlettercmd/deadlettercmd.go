@@ -19,7 +19,11 @@ and log are read-only. Actions need a --reason and are journalled in the store. 
 archived first, and removed only once the outcome is known.
 
 The commands need permission to receive from the entity and to read, query and add to the store.
-Resubmitting also needs permission to send. Unset settings come from the consumer manifest.
+Resubmitting also needs permission to send, and nothing needs the Manage right. Unset settings come
+from the consumer manifest.
+
+To reach one dead letter, an action briefly locks all earlier ones, so another operator may have to
+wait for it.
 
 If dead letters are forwarded to another queue, name that queue and add --forwarded. An action there
 spends one delivery of every earlier message, so use one plan or work from the front of the queue.

@@ -25,7 +25,8 @@ func newExport(h Host) *cobra.Command {
 
 The format is that of the send command, plus the broker's properties and original_b64, a copy by
 which import recognises edits. A message that JSON cannot represent is embedded in its AMQP
-encoding. The output contains message bodies, so protect it accordingly.`,
+encoding. The output contains message bodies, so protect it accordingly. To redact a line, also
+remove its original_b64.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if f.Sequences, err = parseSequences(args); err != nil {
 				return err

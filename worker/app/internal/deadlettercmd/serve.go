@@ -42,7 +42,11 @@ also allows actions, and admits a browser only through the one-time link that it
 
 On Azure Container Apps, use --auth container-apps with --public-url. Users then need the Entra ID
 app role ` + page.ReaderRole + ` or ` + page.OperatorRole + `. Behind another authenticating proxy, use
---behind-proxy with --host: everyone named in ` + page.NameHeader + ` has access.`,
+--behind-proxy with --host: everyone named in ` + page.NameHeader + ` has access.
+
+In both cases, the port must be reachable only through the proxy that signs users in. With --auth,
+every page returns 503 until the UI has confirmed, by a request to its public URL, that sign-in is
+on. Run only one instance, because it keeps plans in memory.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := f.configureAccess(h); err != nil {
 				return err

@@ -79,7 +79,11 @@ finding is refused if another attempt may have made the call after your check.
 
 --as not-done releases the claim, so the message can be reprocessed. --as done records --outcome as
 the call's result and removes the dead letter. A handler that uses worker.Once then continues and
-commits its data. For any other handler, only the inbox record is stored.`,
+commits its data. For any other handler, only the inbox record is stored. If several steps are in
+doubt, the handler continues after the last finding.
+
+If the program has a reconciler or uses TakeOver, reprocess also works without a finding. TakeOver
+then makes the call again.`,
 	},
 }
 

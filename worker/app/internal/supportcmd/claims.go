@@ -124,7 +124,8 @@ store needs an index to find them all. Read-only. JSON output adds the idempoten
 system knows only if the handler sends them.
 
 The list needs permission to query, and the store's current indexes. A claim that it misses can
-still be resolved or closed with --partition-value.
+still be resolved or closed with --partition-value. To find a committed key that it misses, look for
+the event call_in_doubt in the worker's log.
 
 Exit codes: 0 success (also for an empty list), 1 the list is incomplete, 2 invalid settings or
 arguments.`,

@@ -37,7 +37,8 @@ letters and the handler's own data, and the places that were not searched.
 
 Without --execute this is a preview with an estimate. An erasure cannot be undone, and is journalled;
 see deadletter log. It changes nothing while a claim or an outbox is pending, and slows down if the
-store is busy. Repeat it after an interruption.
+store is busy. It stops if one key is throttled for ten minutes, or keeps failing for 30 seconds.
+Repeat it after an interruption.
 
 KEY and --partition-value have the forms that get accepts, and one with several meanings is refused.
 Without a KEY, --partition-value selects the whole partition, for all of its consumers. The ID of

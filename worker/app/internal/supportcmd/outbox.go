@@ -89,6 +89,7 @@ func newOutboxList(h Host) *cobra.Command {
 		Use:   "list",
 		Short: "List unsent outboxes with their cause, oldest first",
 		Long: `List unsent outboxes with their cause, oldest first. Messages in flight appear briefly too.
+The list can lag briefly behind the store. If a partition cannot be read, the others are listed.
 
 Exit codes: 0 success (also for an empty list), 1 all or part of the store cannot be read,
 2 invalid settings or arguments.`,
@@ -260,7 +261,8 @@ func newOutboxSend(h Host) *cobra.Command {
 		Use:   "send [KEY]",
 		Short: "Send the outbox of a key, or all outboxes, now",
 		Long: `Send the outbox of a key, or all outboxes, oldest first and under their original MessageIds.
-Without --execute this is a dry run. Each send is journalled; see deadletter log.
+Without --execute this is a dry run. Each send is journalled; see deadletter log. If a partition
+cannot be read, the outboxes of the others are still sent.
 
 Exit codes: 0 everything was sent, 1 something was not, 2 invalid settings or arguments,
 4 the key has no outbox.`,

@@ -33,7 +33,9 @@ func newMigrate(h driver.Host) *cobra.Command {
 		Long: `Create or upgrade the store's tables in PostgreSQL. Your own tables are not touched.
 
 Run it before each deployment, as a role that owns the schema or may create it. It is safe to
-repeat, to run twice at once, and to run beside workers of an earlier release.
+repeat, to run twice at once, and to run beside workers of an earlier release. New indexes are built
+concurrently. A build waits for transactions that began before it, and starts over if it was
+interrupted.
 
 --grant gives a worker's role what it needs on the store's tables. On Azure's flexible server,
 ROLE=OBJECT_ID first creates that role for a managed identity, which needs a Microsoft Entra

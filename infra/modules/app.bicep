@@ -199,8 +199,6 @@ resource app 'Microsoft.App/containerApps@2026-01-01' = {
             {
               // Holds back a new revision until it can use the queue and the store. It then stays
               // successful, because Container Apps may restart an unready replica.
-              // If this probe gets 404 although the worker logs no problem, the platform has escaped
-              // the query. Remove ?latch, and report it.
               type: 'Readiness'
               httpGet: {
                 path: '${limits.worker.readinessPath}?latch'

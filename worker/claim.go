@@ -177,8 +177,12 @@ func (e *InDoubtError) Unwrap() error { return e.Err }
 // 500. It can be combined with [RetryAfter] and [Unavailable], and returns nil if err is nil.
 //
 // A timeout or a transport error of net, net/http, the Azure SDKs or AMQP counts as such an error
-// without the mark, unless connecting failed. Any other error means that nothing happened, so the
-// call is made again.
+// without the mark, however it is wrapped, unless connecting failed. Any other error means that
+// nothing happened, so the call is made again.
+//
+// Connecting has failed if the connection is refused, the DNS lookup or the TLS handshake fails, or
+// a proxy refuses the tunnel. A TLS handshake that is cut off counts too, but only in a [Once] step
+// that passes on its context and uses no proxy. Elsewhere it leaves the call in doubt.
 //
 // A dropped gRPC connection therefore needs InDoubt, and so does a gRPC deadline, because a gRPC
 // status hides its cause. The same holds for an error that is formatted with %v instead of %w.

@@ -127,7 +127,8 @@ func (m Message) Read(ctx context.Context, id string) (State, error) {
 // ScopedIdempotencyKey returns a value for the Idempotency-Key header of a downstream call, such as
 // "charge". It depends only on the message key (including the consumer), the partition and name, so
 // it is stable across deliveries, replicas, reprocessing and versions. It is at most 255 bytes of
-// printable ASCII that needs no escaping.
+// printable ASCII that needs no escaping. For the key 1042 it is 1042~part.charge in the default
+// partition, and 1042~in.contoso~part.charge in the partition contoso.
 //
 // A key that is used again after its inbox record has expired gets the same value, because nothing
 // stored tells it from a retry. If senders reuse keys, put an ID from the body into name.

@@ -35,6 +35,9 @@ func Handler[T any](
 // transaction: its Commit and Rollback methods only return an error, and a COMMIT or ROLLBACK
 // statement is not sent and fails the run. Savepoints work, through Begin. Like any [pgx.Tx], it
 // is not safe for concurrent use.
+//
+// Do not keep the result of its Conn method after the run. The connection goes back to the pool,
+// where a call on it fails, or runs in another message's transaction if that has taken it.
 func Tx(ctx context.Context, m worker.Message) (pgx.Tx, error) {
 	t, err := transactionOf(ctx, m)
 	if err != nil {

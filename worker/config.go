@@ -45,6 +45,9 @@ type Config struct {
 	// a handler run that ends by itself resets the count. Counting costs two writes of the session
 	// state per attempt, and is left out for a session that has another program's state. It must be
 	// at least 2. Defaults to 0, which is off.
+	//
+	// With claims, the message waits for its lease to end after each crash. Under [Intervene], a
+	// crash that leaves a call in doubt dead-letters it as ClaimExpired after the first such wait.
 	SessionMaxCrashes int
 
 	// DisableReceiveAhead makes the worker receive only the messages that it can start at once. By
@@ -184,6 +187,10 @@ type RetryConfig struct {
 	// Each deferral counts as a delivery, so a message keeps its lock for short waits and on its
 	// last two deliveries. A worker with Defer off still processes the messages that were deferred
 	// before.
+	//
+	// A deferred message that has spent half its deliveries waits before it probes an outage again,
+	// by default for 4 to 30 minutes. It survives a burst of restarts that way, but may notice the
+	// recovery that much later.
 	Defer bool
 
 	// MaxLocked is the number of messages or sessions that may wait under a lock. At this limit the

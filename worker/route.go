@@ -53,6 +53,10 @@ type Router struct {
 //
 // A .NET type such as "Shop.OrderPlaced" also matches with an assembly and a version, in the
 // message or in handlers. Other text with a comma, such as "Hello, world", is not shortened.
+//
+// If handlers has one .NET name with several assemblies, the message's assembly selects among them.
+// A message with none of those goes to the name without an assembly, and is otherwise of an unknown
+// type. [ByNServiceBusType] never reports an assembly, so register its types without one.
 func Route(by TypeSource, handlers map[string]Handler, unknown UnknownType) *Router {
 	var dotNet dotNetHandlers
 	byName := map[string]Handler{}

@@ -25,7 +25,11 @@ func storeTypedOrder(_ context.Context, _ worker.Message, order orderPlaced) (wo
 }
 
 // A dotNetTime reads a DateTime or DateTimeOffset from any .NET serialiser. A time without a zone
-// is taken as UTC.
+// is taken as UTC. It writes RFC 3339, and reads these forms, of which time.Time reads the first:
+//
+//   - "2026-03-01T11:00:00+01:00" is a DateTimeOffset, or a UTC or local DateTime.
+//   - "2026-03-01T10:00:00" is a DateTime of unspecified kind. An unset one is in the year 1.
+//   - "\/Date(1772359200000+0100)\/" is a DateTime from DataContractJsonSerializer.
 type dotNetTime struct{ time.Time }
 
 var microsoftDate = regexp.MustCompile(`^"\\?/Date\((-?\d+)(?:[+-]\d{4})?\)\\?/"$`)

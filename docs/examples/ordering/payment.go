@@ -15,6 +15,7 @@ type payment struct {
 }
 
 // pay completes an open order that has the payment's amount. It refunds every other payment.
+// It does not call Respond, so the provider is answered with 204.
 func pay(ctx context.Context, m worker.Message, p payment) (worker.Effects, error) {
 	doc, err := worker.Load[order](ctx, m, "order-"+p.OrderID)
 	if err != nil {
@@ -51,7 +52,11 @@ func expire(ctx context.Context, m worker.Message, r ref) (worker.Effects, error
 	return effects.Send(later("Audit", r)), err
 }
 
-// audit calls an operator if the provider has still reported neither a payment nor a decline.
+// audit calls an operator if the provider has still reported neither a payment nor a decline. The
+// signing secret may be wrong, or the provider's response may have been lost.
+//
+// If the provider has the payment, the operator has it send the webhook again, which starts the
+// refund. The dead letter can then be discarded.
 func audit(ctx context.Context, m worker.Message, r ref) (worker.Effects, error) {
 	doc, err := loadOrder(ctx, m, r)
 	if err != nil {

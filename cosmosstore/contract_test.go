@@ -94,6 +94,8 @@ const (
 	containerVariable = "COSMOSSTORE_TEST_CONTAINER"
 )
 
+// It runs the store contract, without the tests of expiry. Point the variables at a scratch
+// container, and run go test ./cosmosstore -run TestContract_RealAccount.
 func TestContract_RealAccount(t *testing.T) {
 	o := cosmosstore.Options{
 		Endpoint:  os.Getenv(endpointVariable),

@@ -94,7 +94,7 @@ const (
 	containerVariable = "COSMOSSTORE_TEST_CONTAINER"
 )
 
-// It runs the store contract, without the tests of expiry. Point the variables at a scratch
+// This is the store contract without the tests of expiry. Point the variables above at a scratch
 // container, and run go test ./cosmosstore -run TestContract_RealAccount.
 func TestContract_RealAccount(t *testing.T) {
 	o := cosmosstore.Options{

@@ -39,7 +39,7 @@ type Options struct {
 	Isolation pgx.TxIsoLevel
 
 	// InboxRecordTTL is how long a key is deduplicated, at least. It applies to the records that are
-	// written from then on. Zero means forever.
+	// written from then on. Zero means forever. The workers delete expired records themselves.
 	InboxRecordTTL time.Duration
 	// KeepBodies stores each message's body in its inbox record, so that a conflict can be shown as a
 	// difference. Bodies may hold personal data.

@@ -27,10 +27,10 @@ const (
 	// IgnoreUnknown completes and counts the message as UnknownType, and stores nothing. Such a
 	// message needs no key or partition. One without any type does, and is logged as a warning.
 	//
-	// Middleware runs for an ignored message, with an empty key or partition if it lacks one. Such a
-	// message is still dead-lettered if its body is unreadable, or if a plain function hides the
-	// router. So it is if middleware uses the store, fails, returns effects or gives the message a
-	// type that has a handler.
+	// Middleware runs for an ignored message, with an empty key or partition if it lacks one. A
+	// message that lacks one is still dead-lettered if its body is unreadable, or if a plain
+	// function hides the router. The same holds if middleware uses the store, fails, returns
+	// effects or gives the message a type that has a handler.
 	//
 	// A handler cannot ignore a message without a key or partition, because it is never called for
 	// one. Have the [TypeSource] give that message a type without a handler instead.

@@ -26,6 +26,14 @@ const (
 	RejectUnknown UnknownType = iota + 1
 	// IgnoreUnknown completes and counts the message as UnknownType, and stores nothing. Such a
 	// message needs no key or partition. One without any type does, and is logged as a warning.
+	//
+	// Middleware runs for an ignored message, with an empty key or partition if it lacks one. A
+	// message that lacks one is still dead-lettered if its body is unreadable, or if a plain
+	// function hides the router. The same holds if middleware uses the store, fails, returns
+	// effects or gives the message a type that has a handler.
+	//
+	// A handler cannot ignore a message without a key or partition, because it is never called for
+	// one. Have the [TypeSource] give that message a type without a handler instead.
 	IgnoreUnknown
 )
 
@@ -45,6 +53,10 @@ type Router struct {
 //
 // A .NET type such as "Shop.OrderPlaced" also matches with an assembly and a version, in the
 // message or in handlers. Other text with a comma, such as "Hello, world", is not shortened.
+//
+// If handlers has one .NET name with several assemblies, the message's assembly selects among them.
+// A message with none of those goes to the name without an assembly, and is otherwise of an unknown
+// type. [ByNServiceBusType] never reports an assembly, so register its types without one.
 func Route(by TypeSource, handlers map[string]Handler, unknown UnknownType) *Router {
 	var dotNet dotNetHandlers
 	byName := map[string]Handler{}

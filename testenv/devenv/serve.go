@@ -92,7 +92,7 @@ func newServe(sys system) *cobra.Command {
 
 By default there is a queue named orders, and a container orders/orders with partition key /pk. The emulators
 use the real protocols on the ports of Microsoft's emulators, without TLS. Unsupported requests fail with an
-error and are reported here. docs/reference/emulators.md lists the tested SDKs and the differences from Azure.
+error and are reported here. docs/reference/emulators.md lists the differences from Azure.
 
 The broker's duplicate detection drops a message that reuses an ID, whatever its content. Each drop is reported
 here. With --no-duplicate-detection, every copy reaches the worker.

@@ -171,6 +171,9 @@ func (cc *commitCall) readExisting(ctx context.Context) (r *worker.Record, uncon
 	}
 
 	r, err = cc.lookup().record(ctx, ids)
+	if r != nil { // the 409 was right, so writes work even if every message is a duplicate
+		cc.store.pendingProbe.Store(nil)
+	}
 
 	// Preserving embedded records: a document without a record may be the work of a change with the
 	// same key, whose record is elsewhere.

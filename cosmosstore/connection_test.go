@@ -442,6 +442,42 @@ func TestReady_ProbesBeforeFirstWrite(t *testing.T) {
 	})
 }
 
+func TestReady_FoundRecordIsNoProofOfWrites(t *testing.T) {
+	for name, refusal := range map[string]fault.Action{
+		"read-only key":  fault.Reply(401, 0),
+		"read-only role": fault.Reply(403, 5302),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, setup{}, func(e *env) {
+				e.commit(commit("1", `{}`))
+				e.faults.Add(fault.On(history.CreateDocument).Always().Before(refusal))
+				_, err := e.store.Commit(e.ctx(), commit("2", `{}`))
+				requireAs[*worker.MisconfiguredError](e.t, err)
+				requireAs[*worker.MisconfiguredError](e.t, e.store.Ready(e.ctx()))
+
+				_, err = e.store.Find(e.ctx(), "", "1")
+				require.NoError(e.t, err)
+				requireAs[*worker.MisconfiguredError](e.t, e.store.Ready(e.ctx()))
+			})
+		})
+	}
+}
+
+func TestReady_DuplicateIsProofOfWrites(t *testing.T) {
+	inBubble(t, setup{}, func(e *env) {
+		e.commit(commit("1", `{}`))
+		e.faults.Add(fault.On(history.CreateDocument).Always().Before(fault.Reply(503, 0)))
+		_, err := e.store.Commit(e.ctx(), commit("2", `{}`))
+		requireAs[*worker.UnavailableError](e.t, err)
+
+		e.faults.Clear()
+		require.NotNil(e.t, e.commit(commit("1", `{}`)).Existing)
+		before := e.requests(history.CreateDocument)
+		require.NoError(e.t, e.store.Ready(e.ctx()))
+		require.Equal(e.t, before, e.requests(history.CreateDocument), "no probe is needed")
+	})
+}
+
 func TestReady_RequestCounts(t *testing.T) {
 	inBubble(t, setup{}, func(e *env) {
 		for range 3 {

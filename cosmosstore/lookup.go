@@ -164,7 +164,6 @@ func (l lookup) record(ctx context.Context, ids []string) (*worker.Record, error
 		case readErr != nil && found.attempt() == "":
 			// The record may be in the unreadable document, so one without a record proves nothing.
 		case found.document != nil:
-			l.store.pendingProbe.Store(nil)
 			l.sessionToken = found.response.sessionToken
 			if stringOf(found.document[storable.MemberType]) == storable.TypeOutbox {
 				return l.recordOfOutbox(ctx, found, slices.Concat(ids[:i], ids[i+1:]))

@@ -29,8 +29,7 @@ type Store struct {
 
 	// pendingProbe is the write probe, opCreate or opBatch, that must pass before the store is
 	// ready. It is set on a new store and nil after a healthy write. Reads are no substitute: they
-	// succeed with a read-only key, through a GET-only proxy and during a regional failover. The
-	// exception is a read that finds an inbox record, so that a run of duplicates counts as healthy.
+	// succeed with a read-only key, through a GET-only proxy and during a regional failover.
 	pendingProbe atomic.Pointer[operation]
 
 	// primaryReadable is true once a read from the primary has succeeded.

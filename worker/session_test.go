@@ -157,6 +157,24 @@ func TestSession_ReadyOnEmptyQueue(t *testing.T) {
 	})
 }
 
+// The SDK asks the broker to respond up to 100 ms before the deadline of an accept. With a longer
+// round trip, every "no session" arrives after that deadline. At 300 ms, connecting outlasts it.
+func TestSession_LateResponseIsNoOutage(t *testing.T) {
+	t.Parallel()
+
+	for _, roundTrip := range []time.Duration{150 * time.Millisecond, 300 * time.Millisecond} {
+		bubble(t, sessionQueue(), func(e *env) {
+			w := e.startDistant(sessionConfig(), roundTrip)
+			time.Sleep(3 * time.Minute)
+			require.Empty(e, e.seen(worker.EventNotReady), roundTrip)
+			require.True(e, w.Health().Ready, roundTrip)
+
+			e.sendSessions(2, 2)
+			e.await(time.Minute, "all processed", e.drained)
+		})
+	}
+}
+
 func TestSession_BusySessionYields(t *testing.T) {
 	t.Parallel()
 

@@ -21,6 +21,8 @@ const (
 	acceptGrace = 5 * time.Second
 	// firstWait replaces acceptWait on a new connection, so an idle worker becomes ready quickly.
 	firstWait = 5 * time.Second
+	// minDeadline is the least time that a deadlineContext reports to be left.
+	minDeadline = time.Second
 	// idleAccept is the time after which a pending accept shows that no session is waiting.
 	idleAccept = 500 * time.Millisecond
 	// sessionCloseTimeout bounds closing a session or its connection.
@@ -212,7 +214,12 @@ type deadlineContext struct {
 	deadline        time.Time
 }
 
-func (c deadlineContext) Deadline() (time.Time, bool) { return c.deadline, true }
+// Deadline is never less than minDeadline away, because go-amqp writes no frame past a deadline.
+// Suppose that the broker's "no session" arrives just after it. The SDK could not acknowledge that,
+// and would return a timeout, as if the broker had not responded.
+func (c deadlineContext) Deadline() (time.Time, bool) {
+	return time.Now().Add(max(time.Until(c.deadline), minDeadline)), true
+}
 
 // isAcceptTimeout reports whether Accept failed only because no session was available.
 func isAcceptTimeout(err error) bool {

@@ -35,6 +35,22 @@ func TestFlatLayout_IsRolledBackAndForth(t *testing.T) {
 	}
 }
 
+func TestMigrate_SuggestsNoFunctionAsSetting(t *testing.T) {
+	t.Parallel()
+
+	flat, err := program("flat")
+	require.NoError(t, err)
+	wrapped, err := program("wrapped")
+	require.NoError(t, err)
+
+	env := apptest.Start(t, func(o *testenv.Options) { o.PartitionKey = "/orderId" })
+	repeatOrders(env, flat, 1)
+
+	preview := env.Run(wrapped, "manifest", "migrate")
+	require.Contains(t, preview, `the manifest has "func:order-layout-flat"`)
+	require.NotContains(t, preview, "To keep it")
+}
+
 // repeatOrders sends the first n orders, and returns the counts of the worker that settles them.
 func repeatOrders(env *apptest.Env, p app.Program, n int) map[string]int {
 	w := env.Work(p)

@@ -12,6 +12,7 @@ import (
 	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/internal/ops/review"
 	"github.com/orderworker/orderworker/worker"
+	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
@@ -181,5 +182,7 @@ func (c config) warnUnset(out io.Writer, next, recorded manifest.Identity) {
 
 	warn("WORKER_CONSUMER", next.Consumer, recorded.Consumer)
 	warn("WORKER_KEY", next.Key, recorded.Key)
-	warn("WORKER_PARTITION", next.Partition, recorded.Partition)
+	if _, err := admission.ParsePartitionSource(recorded.Partition); err == nil { // no setting selects a function
+		warn("WORKER_PARTITION", next.Partition, recorded.Partition)
+	}
 }

@@ -50,7 +50,8 @@ type Options struct {
 	// document's. An incompatible container is then reported at startup instead of at the first
 	// affected message. Multiple types count as documents of one message, which rules out a
 	// container partitioned by /id. Without InboxRecords, a handler that returns both documents and
-	// WithoutRecord changes must list them, so that the two collide for one key.
+	// WithoutRecord changes must list them. Otherwise a key can commit twice, once as a create and
+	// once as a change.
 	Types []string
 	// Outbox declares that the handler sends messages, which are kept in an extra document until
 	// sent. Its only effect is to report an incompatible container at startup.

@@ -68,7 +68,7 @@ type ManifestStore interface {
 //
 // If the key has gained a part, a record of other content is no conflict, unless it shows the same
 // value for that part. If it shows no value, a message with the record's MessageId is a conflict
-// until an operator reprocesses it.
+// until an operator reprocesses or resubmits it.
 //
 // A write that a stopped worker sent under the old settings may still arrive, and would not collide
 // with a commit under the new ones. Without claims, redeliveries and the messages of sessions

@@ -82,8 +82,8 @@ the call's result and removes the dead letter. A handler that uses worker.Once t
 commits its data. For any other handler, only the inbox record is stored. If several steps are in
 doubt, the handler continues after the last finding.
 
-If the program has a reconciler or uses TakeOver, reprocess also works without a finding. TakeOver
-then makes the call again.`,
+If the program has a reconciler or uses TakeOver, reprocess also works without a finding. Without a
+reconciler, TakeOver then makes the call again.`,
 	},
 }
 

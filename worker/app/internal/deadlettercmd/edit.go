@@ -28,10 +28,10 @@ Prints the changes and runs the handler on the corrected message. Once that is c
 original is archived and removed. An edit never overwrites stored data: giving a conflict a
 new key stores it beside the first message, and needs --accept-warning.
 
-Any change of the key needs that flag, as does a change of a readable message's partition. The
+Changing an existing key needs that flag, as does a change of a readable message's partition. The
 journal links the two keys, and other copies of the original are then refused without --apply-again.
-A message that is applied or has a claim cannot be edited, because that would repeat its external
-calls.`,
+A message that is applied or has a claim cannot be edited, because that would apply it again or
+repeat its external calls.`,
 		Example: h.ExpandName(`  {program} deadletter edit 17 --body-file fixed.json --reason "ticket 4711"`),
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

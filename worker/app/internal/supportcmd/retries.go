@@ -110,7 +110,8 @@ func newRetriesNow(h Host) *cobra.Command {
 		Long: `Retry waiting messages now. The attempt counts like one that was due, so fix the cause first.
 
 Without --local, the command moves the due time in the queue, which spends one delivery, and running
-workers pick the messages up with their next scan.
+workers pick the messages up with their next scan. It refuses a message that has only two deliveries
+left. With --local it spends none.
 
 Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid settings or arguments.`,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -274,14 +274,22 @@ func (p *Pipeline) differences(m Message, existing Record) []fingerprint.Differe
 		return nil
 	}
 
-	content := existing.Body
-	if content == nil {
-		content = existing.Content
-	}
-
-	stored, err := fingerprint.Compute(content, parameters)
-	if err != nil || stored.Hash != existing.Fingerprint.Hash {
+	content, exact := existing.storedBody()
+	if !exact {
 		return nil
 	}
 	return fingerprint.Compare(content, arrived, parameters, maxDifferences)
+}
+
+// storedBody returns the kept body of a record with a fingerprint, or else its document. exact is
+// true if the hash proves that to be the message's content, and not something that a handler has
+// made of it.
+func (r Record) storedBody() (content []byte, exact bool) {
+	content = r.Body
+	if content == nil {
+		content = r.Content
+	}
+
+	stored, err := fingerprint.Compute(content, r.Fingerprint.Parameters)
+	return content, err == nil && stored.Hash == r.Fingerprint.Hash
 }

@@ -198,23 +198,23 @@ func holdsOtherContent(a incomingMessage, former location, r Record) bool {
 
 // isCopy reports whether a counts as a changed copy of the message that r records, which is a
 // conflict under either key. The added parts decide if r shows them. A record has no properties,
-// and often no body, but a document that the handler has shaped stands in for the body.
+// and often no body. A document that the handler has shaped can show that the parts are equal, but
+// not that they differ: it may hold "ab12" for the order "AB12".
 //
 // Otherwise only the MessageId is left. A sender that retries with a new timestamp and one that
 // uses the order's ID for each shipment look the same, so that takes an operator's decision.
 func (f *refinement) isCopy(a incomingMessage, r Record) bool {
-	body := r.Body
-	if body == nil {
-		body = r.Content
-	}
-
+	body, exact := r.storedBody()
 	stored, shown := f.read(r.MessageID, body)
-	if !shown {
-		return r.MessageID == a.message.MessageID && !a.retriedByOperator()
-	}
-
 	arrived, _ := f.read(a.message.MessageID, a.message.Body)
-	return stored == arrived
+
+	switch {
+	case shown && stored == arrived:
+		return true
+	case shown && exact:
+		return false
+	}
+	return r.MessageID == a.message.MessageID && !a.retriedByOperator()
 }
 
 func (f *refinement) read(messageID string, body []byte) (parts identity.Key, ok bool) {

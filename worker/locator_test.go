@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"testing"
@@ -148,6 +149,22 @@ func TestMigration_ChangedCopyOfStoredDocumentIsAConflict(t *testing.T) {
 
 		b.useKey(byOrder)
 		require.Equal(b, worker.Conflict, b.ship(worker.HandlerFunc(order), 2, "1", changedShipment).Judgement)
+	})
+}
+
+func TestMigration_ShapedDocumentProvesNoOtherKey(t *testing.T) {
+	t.Parallel()
+
+	lowerCase := worker.HandlerFunc(func(_ context.Context, m worker.Message) (worker.Effects, error) {
+		return worker.Create(worker.Document{Type: "order", Content: bytes.ToLower(m.Body)}), nil
+	})
+
+	withBank(t, func(b *bank) {
+		b.useKey("message-id")
+		b.ship(lowerCase, 1, "1", firstShipment)
+
+		b.useKey(byOrder)
+		require.Equal(b, worker.Conflict, b.ship(lowerCase, 2, "1", changedShipment).Judgement)
 	})
 }
 

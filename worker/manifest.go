@@ -67,8 +67,8 @@ type ManifestStore interface {
 // costs one lookup per overlapping generation, and one under the current settings.
 //
 // If the key has gained a part, a record of other content is no conflict, unless it shows the same
-// value for that part. If it shows no value, a message with the record's MessageId is a conflict
-// until an operator reprocesses or resubmits it.
+// value for that part. If no stored body shows the value, a message with the record's MessageId is
+// a conflict until an operator reprocesses or resubmits it.
 //
 // A write that a stopped worker sent under the old settings may still arrive, and would not collide
 // with a commit under the new ones. Without claims, redeliveries and the messages of sessions

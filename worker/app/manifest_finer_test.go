@@ -130,12 +130,73 @@ func TestFinerKey_ReusedMessageIDCanBeReprocessed(t *testing.T) {
 		s.When("A", "", shipment(3)).ThenDeadLettered(reason.ContentConflict)
 
 		require.Contains(t, s.Run("deadletter", "show", "3"), "changed copy")
-		s.Run("deadletter", "reprocess", "2", "--reason=test")
-		s.Run("deadletter", "resubmit", "3", "--reason=test")
+		s.Run("deadletter", "reprocess", "2", "--reason=test", "--accept-warning")
+		s.Run("deadletter", "resubmit", "3", "--reason=test", "--accept-warning")
 		for n := 1; n <= 3; n++ {
 			s.When("A", "", shipment(n)).ThenDuplicate()
 		}
 	}, "WORKER_DUPLICATE_DETECTION_WINDOW=0s")
+}
+
+// reuseAfterMigration sends bodies with one MessageId: the first under the default key, and the
+// others under a new one. It returns a function that runs a deadletter command.
+func reuseAfterMigration(t *testing.T, p app.Program, key string, bodies ...string) func(...string) (int, string) {
+	t.Helper()
+	env := apptest.Start(t, passDuplicates, "WORKER_DUPLICATE_DETECTION_WINDOW=0s")
+
+	settle := func(key string, bodies []string) {
+		w := env.Work(p, "--key="+key)
+		for _, body := range bodies {
+			env.Send("A", body)
+			env.WaitUntilSettled(time.Minute)
+		}
+		w.Stop()
+	}
+	settle("message-id", bodies[:1])
+	env.Run(p, "manifest", "migrate", "--key="+key, "--execute", "--reason=test")
+	settle(key, bodies[1:])
+
+	return func(args ...string) (int, string) {
+		code, stdout, stderr := env.Command(p, "", append([]string{"deadletter"}, args...)...)
+		return code, stdout + stderr
+	}
+}
+
+func TestFinerKey_PossibleCopyIsNotRetriedUnawares(t *testing.T) {
+	t.Parallel()
+
+	const unnumbered = `{"orderId":"A"}`
+	deadletter := reuseAfterMigration(t, forgetful(), byShipment, unnumbered, shipment(1), unnumbered)
+
+	numbered := filepath.Join(t.TempDir(), "body.json")
+	require.NoError(t, os.WriteFile(numbered, []byte(shipment(1)), 0o600))
+	for _, action := range [][]string{{"reprocess", "2"}, {"resubmit", "2"}, {"edit", "3", "--body-file", numbered}} {
+		code, output := deadletter(append(action, "--reason=test")...)
+		require.NotZero(t, code, action)
+		require.Contains(t, output, "changed copy", action)
+	}
+
+	planned := func(flags ...string) int {
+		file := filepath.Join(t.TempDir(), "plan.jsonl")
+		deadletter(append([]string{"plan", "--file", file}, flags...)...)
+		plan, _ := os.ReadFile(file) // there may be none
+		return bytes.Count(plan, []byte(`"sequence":2`))
+	}
+	require.Zero(t, planned("--action=reprocess"))
+	require.Zero(t, planned("--action=resubmit"))
+	require.Zero(t, planned("--reason=ContentConflict"))
+	require.Equal(t, 1, planned("--reason=ContentConflict", "--accept-warning"))
+}
+
+func TestFinerKey_PossibleCopyIsComparedWithTheFormerRecord(t *testing.T) {
+	t.Parallel()
+
+	// The first body lacks the new part, so its record cannot show it.
+	deadletter := reuseAfterMigration(t, subscriber(), byShipment, `{"orderId":"A"}`, shipment(2))
+
+	code, output := deadletter("diff", "2")
+	require.Equal(t, 3, code, output)
+	require.Contains(t, output, "/shipment")
 }
 
 func TestFinerKey_RejectedCopyIsShownWithTheWarning(t *testing.T) {

@@ -94,7 +94,7 @@ func (r *Reviewer) compareEdit(original, edited Item, c Choice) EditPreview {
 		p.Warning = ""
 		p.Sentence = "The edited message is already applied. This only archives and removes the original."
 	default:
-		p.Warning = cmp.Or(p.Warning, v.rule().repeatRisk)
+		p.Warning = cmp.Or(p.Warning, v.repeatRisk())
 		if !c.NewKey {
 			p.warn(newKeyWarning(original, edited))
 		}

@@ -65,7 +65,7 @@ func OfferOf(a journal.Action, l *queue.Message, v Verdict, s source.Settings, c
 		o.Label = cmp.Or(r.reprocess.Label, "Reprocess")
 		o.Sentence = cmp.Or(r.reprocess.Sentence, "Runs the handler on this message without returning it to the "+
 			"queue, and removes the dead letter once it is committed.")
-		o.Warning = r.repeatRisk
+		o.Warning = v.repeatRisk()
 		o.Refused = v.fill(r.futile, reprocessing)
 
 	case journal.Resubmit:
@@ -74,7 +74,7 @@ func OfferOf(a journal.Action, l *queue.Message, v Verdict, s source.Settings, c
 		if v.Obstacle == HandlerRejected {
 			o.Sentence += " The worker repeats any external call that the handler makes."
 		}
-		o.Warning = r.repeatRisk
+		o.Warning = v.repeatRisk()
 		o.Refused = refuseResubmit(l, v, s, c, now)
 
 	case journal.Discard:
@@ -96,7 +96,7 @@ func OfferOf(a journal.Action, l *queue.Message, v Verdict, s source.Settings, c
 	case journal.Edit:
 		o.Label = "Edit and retry"
 		o.Sentence = "Runs the handler on a corrected message, and removes the original once that is committed."
-		o.Warning = r.repeatRisk
+		o.Warning = v.repeatRisk()
 		if !r.editable || len(l.Damage) > 0 {
 			o.Refused = "This message cannot be edited. " + v.Meaning()
 		}

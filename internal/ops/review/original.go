@@ -56,7 +56,7 @@ func (a *attempt) checkAsEdit(ctx context.Context, offer *Offer) bool {
 	switch {
 	case edit.unchanged:
 		// The line may have lost the dead-letter properties that show the risk.
-		offer.warn(original.Verdict.rule().repeatRisk)
+		offer.warn(original.Verdict.repeatRisk())
 	case a.item.Verdict.Kind == ClaimExpired && original.Verdict.rule().editable:
 		// An earlier import of the edit was interrupted, and its own claim governs the retry.
 	case edit.Refused != "":

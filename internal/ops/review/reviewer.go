@@ -159,6 +159,12 @@ func (r *Reviewer) Examine(ctx context.Context, l *queue.Message) Item {
 	stored := result.Outcome.Existing
 	item.Verdict = verdictOf(l, result, r.settings, time.Now())
 	item.Verdict.Doubt = r.ownershipDoubt(ctx, l, stored)
+	if item.Verdict.Kind == NeverApplied && result.Detail != "" { // its former key holds other content
+		delivered := r.pipeline.Preview(ctx, asFirstDelivery(l))
+		item.Verdict.mayBeCopy = delivered.Judgement == worker.Conflict || delivered.Err != nil
+		stored = delivered.Outcome.Existing
+	}
+
 	item.messageType = routedType(result.Commit.Route)
 	item.parameters = result.Message.Fingerprint.Parameters
 	if result.Admitted {
@@ -186,6 +192,16 @@ func (r *Reviewer) Examine(ctx context.Context, l *queue.Message) Item {
 	}
 
 	return item
+}
+
+// asFirstDelivery returns a dead letter as its sender sent it. The worker leaves some conflicts to
+// an operator, and takes the retry of a dead letter for that decision.
+func asFirstDelivery(l *queue.Message) *azservicebus.ReceivedMessage {
+	m := *l.Received()
+	m.DeadLetterReason = nil
+	m.ApplicationProperties = maps.Clone(m.ApplicationProperties)
+	delete(m.ApplicationProperties, worker.PropertyResubmitCount)
+	return &m
 }
 
 // closed reports whether an operator has committed the item's key by closing its claim.

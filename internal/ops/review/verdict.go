@@ -82,6 +82,9 @@ type Verdict struct {
 	// forgottenBefore is the commit time of the oldest record that can still exist, for NeverApplied.
 	forgottenBefore time.Time
 	variant         variant
+	// mayBeCopy is true, for NeverApplied, if the worker takes the message for a changed copy of one
+	// that is committed under its former key.
+	mayBeCopy bool
 	// claim is the expired claim, for ClaimExpired.
 	claim pending.Claim
 	// leftSteps says what a discard leaves in the claim, for ClaimExpired with steps.
@@ -129,6 +132,15 @@ func conflictVariant(stored worker.Record, r worker.Result) variant {
 		return indirect
 	}
 	return unshown
+}
+
+// repeatRisk returns why the message could be applied twice, or "".
+func (v Verdict) repeatRisk() string {
+	if v.mayBeCopy {
+		return "Other content with this MessageId was applied before the key changed. If this is a changed copy " +
+			"of it, its effects and external calls are repeated."
+	}
+	return v.rule().repeatRisk
 }
 
 // SameBody reports whether the verdict is a conflict in the message's type or partition alone.

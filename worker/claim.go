@@ -237,7 +237,8 @@ type ClaimRecord struct {
 	// are shown every request with a completed step and no recent attempt.
 	Awaiting Awaiting
 	// WaitingSince is the Since of the first attempt that left calls for a retry, or zero if that is
-	// this one. In a store that does not keep it, each retry postpones showing the claim to operators.
+	// this one. In a store that does not keep it, each retry postpones showing the claim to operators,
+	// and restarts the retry period of a handler that fails after a fallback: see [Once].
 	WaitingSince time.Time
 	// OnceOnly is true if the record's steps account for every external call, even if it has none.
 	OnceOnly bool

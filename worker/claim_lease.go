@@ -225,6 +225,13 @@ func (l *lease) forHandler() admission.Claim {
 	return admission.Claim{Attempt: l.claim.Number, Previous: l.ledger.State().Previous, Origin: l.claim.Origin}
 }
 
+// waiting returns the claim's number and its [ClaimRecord.WaitingSince].
+func (l *lease) waiting() (attempt int, since time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.claim.Number, l.claim.WaitingSince
+}
+
 // takeUsage returns the cost of the writes since the last call. stuck is nil, or stays open while
 // the latest write that ignored its context is still running.
 func (l *lease) takeUsage() (spent cost, stuck <-chan struct{}) {

@@ -57,9 +57,9 @@ func (n *claimNeed) noteEarlierCalls(expired *Record) {
 }
 
 // waitingSince returns [ClaimRecord.WaitingSince] for the claim that takes over an expired one.
-func (n *claimNeed) waitingSince(expired *Record) time.Time {
+func waitingSince(expired *Record) time.Time {
 	switch c := expired.Claim; {
-	case !n.unqueued, len(expired.Steps) == 0, c.Awaiting == AwaitingNothing:
+	case len(expired.Steps) == 0, c.Awaiting == AwaitingNothing:
 		return time.Time{}
 	case c.WaitingSince.IsZero():
 		return c.Since

@@ -89,8 +89,9 @@ func (r Record) PendingStep() string {
 // To fall back to a second provider, try both in one fn. A separate step that begins after a failed
 // one also counts as its fallback, unless the handler returns the failed step's error: later runs
 // get an error in place of that call. If the handler then keeps failing with an error of its own,
-// [TakeOver] makes the call. Under [Intervene], the message fails as StepSkipped from the claim's
-// fifth attempt on. A [Reconciler] changes neither result.
+// [TakeOver] makes the call. Under [Intervene], a message or request is retried for
+// [RetryConfig.Spread], even after [Unavailable], and then fails as StepSkipped. A [Reconciler]
+// changes neither result.
 //
 // The name identifies the call: a second Once with the same name gets the first one's result, so
 // calls in a loop need a name each. fn may itself call Once, with the context that it is given.

@@ -20,6 +20,17 @@ var retryRequests = map[string]func(error) error{
 	"Unavailable": func(err error) error { return worker.Unavailable("mail", err) },
 }
 
+// retryPeriod is shorter than the default, because simulating hours of retries takes seconds.
+const retryPeriod = 10 * time.Minute
+
+func withRetryPeriod(t *testing.T, policy worker.ClaimPolicy, f func(b *bank)) {
+	t.Helper()
+	withClaims(t, policy, func(b *bank) {
+		b.config.Retry.Spread = retryPeriod
+		f(b)
+	})
+}
+
 // reprocess processes the only dead letter, as the command does.
 func (b *bank) reprocess(h worker.HandlerFunc) worker.Result {
 	dead := b.env.DeadLetters()
@@ -30,19 +41,19 @@ func (b *bank) reprocess(h worker.HandlerFunc) worker.Result {
 	return b.replica(h).Process(b.Context(), m)
 }
 
-func TestOnce_LoopThatHidesItsErrorsIsDeadLetteredPromptly(t *testing.T) {
+func TestOnce_LoopThatHidesItsErrorsEndsWithTheRetryPeriod(t *testing.T) {
 	t.Parallel()
 
 	for name, retry := range retryRequests {
 		for _, steps := range []string{"Abc", "aBc", "AbC"} {
 			t.Run(name+" "+steps, func(t *testing.T) {
-				withClaims(t, worker.Intervene, func(b *bank) {
+				withRetryPeriod(t, worker.Intervene, func(b *bank) {
 					made, answer := map[rune]int{}, counting
 					h := callingEach(steps, made, func(errs []error) error { return retry(answer(errs)) })
 
 					began := time.Now()
 					b.work(h, "1")
-					require.Less(b, time.Since(began), 10*time.Minute)
+					require.InDelta(b, retryPeriod.Minutes(), time.Since(began).Minutes(), 2)
 
 					dead := b.env.DeadLetters()
 					require.Len(b, dead, 1)
@@ -64,7 +75,7 @@ func TestOnce_LoopThatHidesItsErrorsIsDeadLetteredPromptly(t *testing.T) {
 func TestOnce_ReprocessingMakesTheWithheldCall(t *testing.T) {
 	t.Parallel()
 
-	withClaims(t, worker.Intervene, func(b *bank) {
+	withRetryPeriod(t, worker.Intervene, func(b *bank) {
 		made := map[rune]int{}
 		h := callingEach("Ab", made, counting)
 		b.work(h, "1")
@@ -78,7 +89,7 @@ func TestOnce_ReprocessingDuringADeclaredOutageKeepsTheFallback(t *testing.T) {
 	t.Parallel()
 
 	for _, name := range []string{"RetryAfter", "Unavailable"} {
-		withClaims(t, worker.Intervene, func(b *bank) {
+		withRetryPeriod(t, worker.Intervene, func(b *bank) {
 			finish := returning(worker.Effects{}, retryRequests[name](errors.New("no stock service")))
 			h := b.withFallback(func(error) worker.HandlerFunc { return finish })
 			b.work(h, "1")
@@ -96,16 +107,18 @@ func TestCommit_LoopThatHidesItsErrorsGetsAFinalAnswer(t *testing.T) {
 
 	for name, retry := range retryRequests {
 		t.Run(name, func(t *testing.T) {
-			withClaims(t, worker.Intervene, func(b *bank) {
+			withRetryPeriod(t, worker.Intervene, func(b *bank) {
 				made := map[rune]int{}
 				h := callingEach("Abc", made, func(errs []error) error { return retry(counting(errs)) })
 
-				for attempt := 1; attempt <= 6; attempt++ {
+				const pause = 45 * time.Second
+				for waited := time.Duration(0); waited < 2*retryPeriod; waited += pause {
 					_, err := b.committer().Commit(b.Context(), bankRequest(), h)
 					require.ErrorIs(b, err, worker.ErrUncommittedCall)
 
 					_, final := errors.AsType[*worker.FailedError](err)
-					require.Equal(b, attempt >= 5, final, "attempt %d: %v", attempt, err)
+					require.Equal(b, waited >= retryPeriod, final, "after %v: %v", waited, err)
+					time.Sleep(pause)
 				}
 
 				require.Equal(b, worker.AwaitingOperator, b.requestClaim(bankRequest()).Claim.Awaiting)
@@ -160,11 +173,74 @@ func TestOnce_FallbackOutlastsTheOutageOfALaterStep(t *testing.T) {
 	})
 }
 
+// afterOutage books once the outage has passed, and until then asks for a retry.
+func afterOutage(outage time.Duration, retry func(error) error) func(error) worker.HandlerFunc {
+	back := time.Now().Add(outage)
+	return func(error) worker.HandlerFunc {
+		if time.Now().Before(back) {
+			return returning(worker.Effects{}, retry(errors.New("no stock service")))
+		}
+		return booking(10)
+	}
+}
+
+func TestOnce_FallbackOutlastsTheOutageOfAnotherService(t *testing.T) {
+	t.Parallel()
+
+	for name, retry := range retryRequests {
+		for _, outage := range []time.Duration{20 * time.Second, retryPeriod * 3 / 4} {
+			t.Run(fmt.Sprint(name, " ", outage), func(t *testing.T) {
+				withRetryPeriod(t, worker.Intervene, func(b *bank) {
+					b.work(b.withFallback(afterOutage(outage, retry)), "1")
+
+					require.Empty(b, b.env.DeadLetters())
+					b.requireOneTopUp()
+				})
+			})
+		}
+	}
+}
+
+func TestCommit_FallbackOutlastsTheOutageOfAnotherService(t *testing.T) {
+	t.Parallel()
+
+	clients := map[string]struct{ outage, pause time.Duration }{
+		"eager":   {20 * time.Second, time.Second},
+		"patient": {retryPeriod * 3 / 4, time.Minute},
+		"rare":    {retryPeriod * 3 / 2, retryPeriod + time.Minute},
+	}
+	for name, retry := range retryRequests {
+		for kind, client := range clients {
+			t.Run(name+" "+kind, func(t *testing.T) {
+				withRetryPeriod(t, worker.Intervene, func(b *bank) {
+					committer, began := b.committer(), time.Now()
+					h := b.withFallback(afterOutage(client.outage, retry))
+
+					for {
+						_, err := committer.Commit(b.Context(), bankRequest(), h)
+						if err == nil {
+							break
+						}
+
+						_, final := errors.AsType[*worker.FailedError](err)
+						require.False(b, final, "after %v: %v", time.Since(began), err)
+						require.Less(b, time.Since(began), client.outage+client.pause)
+						time.Sleep(client.pause)
+					}
+
+					require.GreaterOrEqual(b, time.Since(began), client.outage)
+					b.requireCharges(1)
+				})
+			})
+		}
+	}
+}
+
 func TestOnce_TooManyStepsEndTheMessage(t *testing.T) {
 	t.Parallel()
 
 	for _, policy := range []worker.ClaimPolicy{worker.Intervene, worker.TakeOver} {
-		withClaims(t, policy, func(b *bank) {
+		withRetryPeriod(t, policy, func(b *bank) {
 			made := map[rune]int{}
 			summary := func(errs []error) error { return worker.Unavailable("mail", counting(errs)) }
 			b.work(callingEach("abcdefghijklmnopq", made, summary), "1")

@@ -165,6 +165,9 @@ func (j *job) Drop() {
 
 func (j *job) Release(ctx context.Context, deadLettered bool) {
 	j.t.deadLettered = deadLettered
+	if deadLettered {
+		j.t.blameWithheld()
+	}
 	j.t.finish(ctx, j.t.drain)
 }
 

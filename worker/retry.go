@@ -40,7 +40,8 @@ func (e *DependencyError) Unwrap() error { return e.Err }
 // with [Config.MaxDeliveryCount], or set [RetryConfig.Defer], with which most waiting messages are
 // not locked. In a session a restart spends nothing.
 //
-// A claim that the failure leaves in doubt is dead-lettered too: see [ClaimConfig].
+// A claim that the failure leaves in doubt is dead-lettered too: see [ClaimConfig]. After a fallback
+// to another step, the wait is limited to [RetryConfig.Spread]: see [Once].
 //
 // Unavailable returns nil if err is nil.
 //

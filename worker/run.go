@@ -34,6 +34,8 @@ type run struct {
 	// freedStep is true if the finished run has failed while a [Once] step was withheld, and the
 	// next run may make that call: see [transaction.judgeWithheld].
 	freedStep bool
+	// withheldResult is not nil if the step stays withheld. It is the result if no retry follows.
+	withheldResult *result
 	// stopped is true once drain, which may be nil, has kept a step from beginning.
 	drain   *drain.Drain
 	stopped atomic.Bool

@@ -111,7 +111,7 @@ func (t *transaction) takeOver(ctx context.Context, g consumer.Gate, judged *res
 	}
 
 	claim := t.claimAfter(*judged.outcome.Existing.Claim)
-	claim.WaitingSince = t.need.waitingSince(judged.outcome.Existing)
+	claim.WaitingSince = waitingSince(judged.outcome.Existing)
 	t.beginClaim(claim, history)
 	res = t.withStore(ctx, g, t.acquire)
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/orderworker/orderworker/worker/internal/steps"
 	"github.com/orderworker/orderworker/worker/reason"
@@ -15,12 +16,12 @@ import (
 // Two handlers can have the same history. One fails to charge at a provider, charges at a second,
 // and then fails for a reason of its own. The other fails to notify a recipient, notifies a second,
 // and returns "1 of 2 failed". Repeating the failed call would charge twice in the first, and is
-// all that the second lacks. So the call is withheld, and a handler that keeps failing needs an
-// operator.
+// all that the second lacks. So the call is withheld. The first handler may only be waiting for
+// another service, so both get the ordinary retry period before they need an operator.
 
-// lastWithheldAttempt is the attempt of a claim from which such a failure is final. The attempts
-// before it let a passing failure end.
-const lastWithheldAttempt = 5
+// minWithheldAttempts keeps the retry period from passing without retries, as it would for a client
+// that repeats its request only every few hours.
+const minWithheldAttempts = 5
 
 // judgeWithheld decides which steps the next run may call, after a handler has returned an error
 // and would be retried. It returns res, or the final result that replaces it.
@@ -50,13 +51,30 @@ func (t *transaction) judgeWithheld(ctx context.Context, res *result) *result {
 	}
 
 	log.WarnContext(ctx, "the handler fails while one of its steps is not called")
-	if !errors.Is(u.err, withheld) && t.lease.forHandler().Attempt < lastWithheldAttempt {
-		return res.as(res.cause, res.reason, fmt.Sprintf("%s (%v)", res.detail, withheld))
-	}
-
-	return result{}.as(CauseInvalidEffects, reason.StepSkipped, fmt.Sprintf(
+	final := result{}.as(CauseInvalidEffects, reason.StepSkipped, fmt.Sprintf(
 		"%v. %s Nothing was committed, and the claim keeps the results of the other steps. %s",
 		withheld, fixWithheld(withheld), res.detail))
+	if errors.Is(u.err, withheld) || t.retryPeriodIsOver() {
+		return final
+	}
+
+	u.withheldResult = final
+	return res.as(res.cause, res.reason, fmt.Sprintf("%s (%v)", res.detail, withheld))
+}
+
+// retryPeriodIsOver reports whether the claim's calls have waited for [RetryConfig.Spread]. The claim
+// keeps the time, because a request has no deliveries to count, and an outage spends none.
+func (t *transaction) retryPeriodIsOver() bool {
+	attempt, since := t.lease.waiting()
+	return attempt >= minWithheldAttempts && !since.IsZero() && time.Since(since) >= t.pipeline.config.Retry.Spread
+}
+
+// blameWithheld gives a message whose deliveries have run out the result that the end of the retry
+// period would have given it. Its operator must learn that reprocessing makes the withheld call.
+func (t *transaction) blameWithheld() {
+	if t.run != nil && t.run.withheldResult != nil && t.result.handlerRetries() {
+		t.result = *t.run.withheldResult
+	}
 }
 
 // mayCallWithheld reports whether the program or an operator accepts that a call and its fallback

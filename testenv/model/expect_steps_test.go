@@ -119,14 +119,24 @@ func (c *checker) checkSkippedSteps() {
 }
 
 // skippedStep reports whether a run left out a step, without asking, after the call was made, or
-// kept failing while it was refused one.
+// kept failing while it was refused one. TakeOver does not wait, but makes the call.
 func (c *checker) skippedStep(t trace) bool {
-	if c.awaitsWithheldCall(t) {
+	if c.awaitsWithheldCall(t) && (!c.intervene || c.hadRetryPeriod(t)) {
 		return true
 	}
 
 	return slices.ContainsFunc(c.events, func(e history.Event) bool {
 		return e.Op == opSkip && e.Sequence == t.number && c.calledBefore(t, e.Key, e.Seq)
+	})
+}
+
+// hadRetryPeriod reports whether a message was settled no sooner than any failing one would be. The
+// period is that of its key, and lost locks can use up the deliveries before it ends.
+func (c *checker) hadRetryPeriod(t trace) bool {
+	delays := retrySpread - retrySpread>>(c.scenario.maxDeliveries()-1)
+
+	return c.scenario.losesLocks() || slices.ContainsFunc(c.traces, func(other trace) bool {
+		return other.identity() == t.identity() && t.settledAt-other.at >= delays
 	})
 }
 

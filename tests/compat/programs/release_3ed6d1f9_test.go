@@ -145,3 +145,91 @@ func init() {
 
 	topics["query-all"] = map[string]func(*world){"read": listing(http.MethodGet), "commit": listing(http.MethodPost)}
 }
+
+// addWaits adds a program that waits for another service, once for each length of the outage and each
+// way to ask for a retry. The service returns an error until its outage ends.
+func addWaits(name string, handler func(w *world, service func() error) worker.HandlerFunc) {
+	down := errors.New("status 503")
+	failures := map[string]error{
+		"error":       down,
+		"RetryAfter":  worker.RetryAfter(30*time.Second, down),
+		"Unavailable": worker.Unavailable("service", down),
+	}
+
+	for kind, failure := range failures {
+		for _, outage := range []time.Duration{20 * time.Second, time.Minute, time.Hour} {
+			addVariants("waits", fmt.Sprintf("%s, %s for %v", name, kind, outage), true, func(w *world) worker.HandlerFunc {
+				back := time.Now().Add(outage)
+
+				return handler(w, func() error {
+					if time.Now().Before(back) {
+						return failure
+					}
+					return nil
+				})
+			})
+		}
+	}
+}
+
+// needing creates the order once the service is back.
+func needing(service func() error) worker.HandlerFunc {
+	return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		if err := service(); err != nil {
+			return worker.Effects{}, err
+		}
+		return createOrder(ctx, m)
+	}
+}
+
+// shipping calls the service in a step. Only the success is noted, because jitter varies the number
+// of attempts.
+func shipping(w *world, service func() error) worker.HandlerFunc {
+	return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+		_, err := worker.Once(ctx, m, "ship", func(context.Context) (bool, error) {
+			if err := service(); err != nil {
+				return false, err
+			}
+
+			w.note("calls", "ship")
+			return true, nil
+		})
+		if err != nil {
+			return worker.Effects{}, err
+		}
+		return createOrder(ctx, m)
+	}
+}
+
+func init() {
+	addWaits("after a charge", func(w *world, service func() error) worker.HandlerFunc {
+		return mailing(w, needing(service))
+	})
+	addWaits("after a fallback", func(w *world, service func() error) worker.HandlerFunc {
+		return fallingBack(w, needing(service))
+	})
+	addWaits("in a step after a fallback", func(w *world, service func() error) worker.HandlerFunc {
+		return fallingBack(w, shipping(w, service))
+	})
+	addWaits("after an ignored email", func(w *world, service func() error) worker.HandlerFunc {
+		mail := &remote{w: w, name: "mail", script: []error{errors.New("status 503")}}
+		card := &remote{w: w, name: "charge"}
+
+		return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			_, _ = mail.step(ctx, m)
+			if _, err := card.step(ctx, m); err != nil {
+				return worker.Effects{}, err
+			}
+			return needing(service)(ctx, m)
+		}
+	})
+	addWaits("in a loop", func(w *world, service func() error) worker.HandlerFunc {
+		mail := &remote{w: w, name: "mail"}
+
+		return func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			effects, unshipped := shipping(w, service)(ctx, m)
+			_, unsent := mail.step(ctx, m)
+			return effects, errors.Join(unshipped, unsent)
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -14,19 +15,23 @@ import (
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 )
 
-// entityName matches the names that Service Bus can have. Its management API writes ~ for /, and
-// JMS puts $ into the names of subscriptions.
-var entityName = regexp.MustCompile(`^[\pL\pN._/~$-]{1,260}$`)
+// maxEntityName is the length of the longest name in Service Bus, in characters.
+const maxEntityName = 260
+
+// entityName matches the characters of a name in Service Bus. Its management API writes ~ for /,
+// and JMS puts $ into the names of subscriptions. The length is checked separately, because a
+// counted repetition copies the Unicode classes for each character, which takes 10 MB.
+var entityName = regexp.MustCompile(`^[\pL\pN._/~$-]+$`)
 
 // parseSourceName accepts the name of the queue, topic or subscription to receive from.
 func parseSourceName(v string) (string, error) {
 	if _, err := parseEntity(v); err != nil {
 		return "", err
 	}
-	if !entityName.MatchString(v) {
+	if utf8.RuneCountInString(v) > maxEntityName || !entityName.MatchString(v) {
 		return "", fmt.Errorf(
-			"%q is not a name in Service Bus. Use at most 260 letters, digits, periods, hyphens, underscores "+
-				"and slashes", v)
+			"%q is not a name in Service Bus. Use at most %d letters, digits, periods, hyphens, underscores "+
+				"and slashes", v, maxEntityName)
 	}
 	return v, nil
 }

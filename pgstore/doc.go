@@ -45,6 +45,11 @@
 //     ABORT and PREPARE TRANSACTION, and the message is dead-lettered as InvalidEffects. Create
 //     such functions in a schema migration.
 //
+// A handler may answer a violated constraint with [worker.Reject] or [worker.Ignore]. It should
+// test the error's ConstraintName, and not only its SQLSTATE: a row that fits no table partition
+// has the code of a violated check, 23514, and names no constraint. That error counts as an outage
+// unless the handler rejects or ignores the message.
+//
 // # Setting up
 //
 // [Open] returns the store for [worker.New]. [Store.Migrate] creates and upgrades its tables.

@@ -232,9 +232,6 @@ func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 
 	_, later := errors.AsType[*worker.RetryError](err)
 	_, declared := errors.AsType[*worker.DependencyError](err)
-	if lacksPartition(pg) && !later && !declared { // the handler may have taken it for a violated check
-		return noPartition(pg)
-	}
 
 	// Only an error about the message's own data is a reason to reject or ignore it.
 	_, rejected := errors.AsType[*worker.RejectError](err)
@@ -242,6 +239,8 @@ func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 	switch {
 	case aboutData && (rejected || err == nil && e.Ignored() != ""):
 		return nil
+	case lacksPartition(pg) && !later && !declared:
+		return noPartition(pg)
 	case isInvalidValue(pg):
 		return invalidValue(pg)
 	case rejected:

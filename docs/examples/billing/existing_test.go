@@ -27,6 +27,8 @@ const existing = `
 	ALTER TABLE invoices ENABLE ROW LEVEL SECURITY;
 	CREATE POLICY own ON invoices USING (customer_id = current_setting('app.tenant'))`
 
+// rejectRepeatedOrder tests the constraint's name, because other failures can have the same
+// SQLSTATE. A missing table partition, for example, has that of a violated check.
 func rejectRepeatedOrder(err error) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.ConstraintName == "invoices_order_id_key" {
 		return worker.Reject("AlreadyInvoiced", err)

@@ -39,6 +39,9 @@ const (
 
 type entry struct{ Month int }
 
+// errIgnore makes a ledger's handler return [worker.Ignore].
+var errIgnore = errors.New("ignore the entry")
+
 // A write is one way to insert an entry.
 type write func(ctx context.Context, m worker.Message, month int) error
 
@@ -80,7 +83,7 @@ var mainWrites = map[string]write{
 var otherWrites = map[string]write{
 	"wrapped":  executing(insertMonth).failingAs(func(err error) error { return fmt.Errorf("book: %w", err) }),
 	"replaced": executing(insertMonth).failingAs(func(error) error { return errors.New("not booked") }),
-	"rejected": executing(insertMonth).failingAs(func(err error) error { return worker.Reject("Overdrawn", err) }),
+	"hidden":   executing(insertMonth).failingAs(func(error) error { return nil }),
 	"copy": inTx(func(ctx context.Context, tx pgx.Tx, month int) error {
 		_, err := tx.CopyFrom(ctx, pgx.Identifier{"entries"}, []string{"month"}, pgx.CopyFromRows([][]any{{month}}))
 		return err
@@ -134,7 +137,12 @@ func testLedger(
 						return worker.Effects{}, err
 					}
 				}
-				return worker.Effects{}, w(ctx, m, e.Month)
+
+				err := w(ctx, m, e.Month)
+				if errors.Is(err, errIgnore) {
+					return worker.Ignore("ClosedMonth"), nil
+				}
+				return worker.Effects{}, err
 			})
 
 			p := app.Program{Name: "ledger", Store: pgapp.Driver{}, Handler: h}
@@ -190,6 +198,48 @@ func TestMissingPartition_AsksCallerToRetryAndChargesOnce(t *testing.T) {
 			require.EqualValues(l.t, 2, l.charges.Load())
 		})
 	}
+}
+
+// answering returns the writes whose handler sees the statement's error, and replaces it.
+func answering(replace func(error) error) map[string]write {
+	writes := map[string]write{
+		"direct": mainWrites["direct"].failingAs(replace),
+		"after a queued statement": write(func(ctx context.Context, m worker.Message, month int) error {
+			return errors.Join(mainWrites["queued"](ctx, m, month), mainWrites["direct"](ctx, m, month))
+		}).failingAs(replace),
+	}
+	for _, name := range []string{"copy", "batch", "savepoint"} {
+		writes[name] = otherWrites[name].failingAs(replace)
+	}
+	return writes
+}
+
+func TestMissingPartition_LetsRejectStand(t *testing.T) {
+	t.Parallel()
+
+	rejectedWith := func(status int) func(ledger) {
+		return func(l ledger) {
+			l.post(2).ThenStatus(status)
+			l.send("m", 2).ThenDeadLettered("ClosedMonth")
+		}
+	}
+
+	withStatus := answering(func(error) error {
+		return workerhttp.Reject(http.StatusUnprocessableEntity, "ClosedMonth", "Choose an open month.")
+	})
+	testLedger(t, monthlyTables, withStatus, false, rejectedWith(http.StatusUnprocessableEntity))
+
+	wrapped := answering(func(err error) error { return fmt.Errorf("book: %w", worker.Reject("ClosedMonth", err)) })
+	testLedger(t, monthlyTables, wrapped, false, rejectedWith(http.StatusBadRequest))
+}
+
+func TestMissingPartition_LetsIgnoreStand(t *testing.T) {
+	t.Parallel()
+
+	testLedger(t, monthlyTables, answering(func(error) error { return errIgnore }), false, func(l ledger) {
+		l.post(2).ThenStatus(http.StatusNoContent)
+		l.send("m", 2).ThenIgnored("ClosedMonth")
+	})
 }
 
 func TestMissingPartition_KeepsMessagesWaiting(t *testing.T) {

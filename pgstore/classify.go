@@ -93,6 +93,10 @@ func (s *Store) failed(err error) error {
 		return &worker.UnavailableError{Cause: fmt.Errorf("pgstore: %s. %s", tokenerror.Text(err), tokenerror.Fix)}
 	}
 
+	if pg := connectionLimit(err); pg != nil { // whatever the other hosts have answered
+		return &worker.UnavailableError{Cause: fmt.Errorf("pgstore: %w", pg)}
+	}
+
 	cause := fmt.Errorf("pgstore: %w", err)
 	pg, answered := errors.AsType[*pgconn.PgError](err)
 	if !answered {

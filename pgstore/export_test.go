@@ -3,3 +3,5 @@ package pgstore
 const SelectInDoubt = selectInDoubt
 
 var EndsTransaction = endsTransaction
+
+var Failed = (*Store).failed

@@ -16,16 +16,22 @@ import (
 // said which kind to take. By default pgx takes the first that answers, and after a failover that
 // is the former primary, as soon as it returns as a standby.
 //
-// target_session_attrs=read-write would also shut out a read-only role, and all reads while no host
-// accepts writes.
-func preferWritableHost(config *pgxpool.Config, url string) {
+// Only a store with [Options.AllowReadOnly] settles for a read-only host. A worker can do nothing
+// there: if the primary is merely full, the worker would not learn that, and its first write on the
+// standby would reset the pool and give away the connections that work.
+func preferWritableHost(config *pgxpool.Config, o Options) {
 	c := config.ConnConfig
 	several := slices.ContainsFunc(c.Fallbacks,
 		func(f *pgconn.FallbackConfig) bool { return f.Host != c.Host || f.Port != c.Port })
 
 	// The value "any" leaves no trace in c.
-	named := strings.Contains(url, "target_session_attrs") || os.Getenv("PGTARGETSESSIONATTRS") != ""
+	named := strings.Contains(string(o.URL), "target_session_attrs") || os.Getenv("PGTARGETSESSIONATTRS") != ""
 	if !several || named || c.ValidateConnect != nil {
+		return
+	}
+
+	if !o.AllowReadOnly {
+		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 		return
 	}
 

@@ -20,8 +20,8 @@ import (
 // Options configure a [Store]. Only URL is required.
 type Options struct {
 	// URL is a connection URL or a keyword/value string, as libpq accepts them. If it has several
-	// hosts and no target_session_attrs, a connection goes to the first that accepts writes, and to
-	// a read-only one only if none does.
+	// hosts and no target_session_attrs, a connection goes to the first that accepts writes, and
+	// fails if none does, unless AllowReadOnly is set.
 	URL URL
 	// Credential, if set, supplies Microsoft Entra ID tokens in place of a password. The server's
 	// certificate and name are then always verified, unless it is on the loopback interface.
@@ -45,8 +45,9 @@ type Options struct {
 	// difference. Bodies may hold personal data.
 	KeepBodies bool
 	// AllowReadOnly is for the operator commands. It lets the store read a record without a lock if
-	// its session is read-only, as on a standby. A worker must not set it, because such a read may
-	// show a commit that a failover then loses.
+	// its session is read-only, as on a standby. If none of several hosts accepts writes, the store
+	// then connects to a read-only one. A worker must not set it, because such a read may show a
+	// commit that a failover then loses.
 	AllowReadOnly bool
 
 	// Configure, if set, can change the pool's configuration, for example to register types or add a

@@ -123,9 +123,31 @@ func (p *pool) open() int {
 
 // isServerFull reports whether the server, the database, the role or PgBouncer has reached its
 // limit of connections.
-func isServerFull(err error) bool {
+func isServerFull(err error) bool { return connectionLimit(err) != nil }
+
+// connectionLimit returns the error in err that reports such a limit, or nil. pgx joins the errors
+// of all hosts, and the first may be that of a standby that is starting up.
+func connectionLimit(err error) *pgconn.PgError {
+	if joined, ok := errors.AsType[joinedError](err); ok {
+		for _, part := range joined.Unwrap() {
+			if pg := connectionLimit(part); pg != nil {
+				return pg
+			}
+		}
+		return nil
+	}
+
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (pg.Code == codeTooManyConnections || strings.Contains(pg.Message, "max_client_conn"))
+	if ok && (pg.Code == codeTooManyConnections || strings.Contains(pg.Message, "max_client_conn")) {
+		return pg
+	}
+	return nil
+}
+
+// A joinedError is a result of [errors.Join].
+type joinedError interface {
+	error
+	Unwrap() []error
 }
 
 // TraceAcquireStart implements [pgxpool.AcquireTracer]. If ctx ends first, pgx reports that.

@@ -71,7 +71,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		o.Configure(config)
 	}
 	installGuards(&config.ConnConfig.Config)
-	preferWritableHost(config, string(o.URL))
+	preferWritableHost(config, o)
 
 	s := &Store{opts: o, location: location}
 	s.partitions.queues = map[queueName]*partitionQueue{}

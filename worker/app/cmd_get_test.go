@@ -48,7 +48,8 @@ func TestGet_ShowsStoredDocuments(t *testing.T) {
 	code, stdout, stderr = execute(t, environ, "", "get", "1042")
 	require.Equal(t, cli.ExitOK, code, stderr)
 	require.Regexp(t, `^message +1042\ntype +order\nstatus +committed\n`, stdout)
-	require.NotRegexp(t, `[0-9a-f]{64}|_etag|sku`, stdout)
+	require.Regexp(t, `\nprogram +orderworker \S+\ndocument name +line-1: { "sku": "a" }\n\n`, stdout)
+	require.NotRegexp(t, `[0-9a-f]{64}|_etag|amount`, stdout)
 
 	code, stdout, stderr = execute(t, environ, "", "get", "1042", "-o", "json")
 	require.Equal(t, cli.ExitOK, code, stderr)

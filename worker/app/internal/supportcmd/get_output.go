@@ -1,6 +1,7 @@
 package supportcmd
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -10,11 +11,18 @@ import (
 
 	"github.com/orderworker/orderworker/internal/ops/source"
 	"github.com/orderworker/orderworker/internal/ops/timeline"
+	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/fingerprint"
+)
+
+// These limits keep the text of get short. Its JSON output is complete.
+const (
+	maxShownCharacters = 120
+	maxShownDocuments  = 3
 )
 
 func (s *Source) writeFound(console cli.Console, f getFlags, t timeline.Tracer, found getOutput, absent bool) error {
@@ -28,7 +36,7 @@ func (s *Source) writeFound(console cli.Console, f getFlags, t timeline.Tracer, 
 	}
 
 	if found.Listing == nil || !found.Listing.Covers(found.Trace) {
-		s.writeTimeline(console.Stdout, t, found.Trace)
+		s.writeTimeline(console.Stdout, t, found.Trace, found.recordFields())
 		s.writeFlow(console.Stdout, found.Flow)
 		if found.Listing == nil {
 			return nil
@@ -47,7 +55,7 @@ func statesText(trace timeline.Trace) string {
 	return strings.Join(states, "; ")
 }
 
-func (s *Source) writeTimeline(out io.Writer, t timeline.Tracer, trace timeline.Trace) {
+func (s *Source) writeTimeline(out io.Writer, t timeline.Tracer, trace timeline.Trace, record [][2]string) {
 	const row = "%-20s  %-18s  %s\n"
 
 	var partitions []string
@@ -60,13 +68,20 @@ func (s *Source) writeTimeline(out io.Writer, t timeline.Tracer, trace timeline.
 		noun = "document"
 	}
 
+	// A claim has no document yet, so the store reports the type of its own record.
+	messageType := trace.Type
+	if messageType == storable.TypeInboxRecord {
+		messageType = ""
+	}
+
 	cli.WriteFields(out, [][2]string{
 		{noun, trace.Readable},
-		{"type", trace.Type},
+		{"type", messageType},
 		{"status", statesText(trace)},
 		{"note", trace.Note},
 		{"partition", strings.Join(partitions, ", ")},
 	})
+	cli.WriteFields(out, record)
 	if len(trace.Events) > 0 {
 		fmt.Fprintln(out)
 	}
@@ -174,6 +189,43 @@ func newGetOutput(id string, i driver.Inspection) getOutput {
 	}
 
 	return s
+}
+
+// recordFields returns the rows that summarise the record. They are not escaped yet.
+func (s getOutput) recordFields() [][2]string {
+	rows := [][2]string{
+		{"program", textfmt.Truncate(strings.TrimSpace(s.Program+" "+s.ProgramVersion), maxShownCharacters)},
+		{"outcome", textfmt.Truncate(string(s.Outcome), maxShownCharacters)},
+		{"claim", s.Claim},
+	}
+
+	var named []driver.Document
+	for _, d := range s.Documents {
+		// The unnamed document is often the message's whole body.
+		byHandler := d.Type != storable.TypeInboxRecord && d.Type != storable.TypeOutbox
+		if byHandler && d.Name != "" && d.Content != nil {
+			named = append(named, d)
+		}
+	}
+
+	for i, d := range named {
+		if i == maxShownDocuments {
+			return append(rows, [2]string{"more documents", fmt.Sprintf("%d, shown by -o json", len(named)-i)})
+		}
+		text := textfmt.Truncate(d.Name+": "+oneLine(d.Content), maxShownCharacters)
+		rows = append(rows, [2]string{"document name", text})
+	}
+
+	return rows
+}
+
+// oneLine spaces JSON as the JSON output does, so that one pattern finds a member in both.
+func oneLine(content json.RawMessage) string {
+	var spaced bytes.Buffer
+	if err := json.Indent(&spaced, content, "", ""); err != nil {
+		return string(content)
+	}
+	return strings.ReplaceAll(spaced.String(), "\n", " ")
 }
 
 // claimText is the state of a record in progress, or "".

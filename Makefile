@@ -121,9 +121,9 @@ tidy: ## Verify go.mod and go.sum of the product and of tests
 	$(WORK) mod tidy -diff
 	$(WORK) mod verify
 
-compat: build ## Check the Go API, interfaces, stored data and behaviour against every release's baseline
+compat: build ## Check the Go API, interfaces, stored data, behaviour and examples against every release's baseline
 	$(GO) -C tools run ./apicheck check .. $(addprefix ../,$(wildcard tests/compat/testdata/*/api.zip))
-	$(WORK) test -tags compat -count=1 -run TestCompat ./compat/...
+	$(WORK) test -tags compat -count=1 -timeout 30m -run TestCompat ./compat/...
 
 compat-upgrade: build ## Upgrade from every release with real processes; needs the git history
 	$(WORK) test -tags compat -count=1 -run TestUpgrade ./compat

@@ -123,7 +123,8 @@ func TestRecord(t *testing.T) {
 	if !slices.Contains(releases(t), *record) {
 		recordInterface(t, checkOut(t, *record), dir)
 	}
-	recordBehaviour(t, *record, filepath.Join(dir, "behaviour"))
+	t.Run("examples", func(t *testing.T) { recordExamples(t, *record, filepath.Join(dir, examplesName)) })
+	t.Run("behaviour", func(t *testing.T) { recordBehaviour(t, *record, filepath.Join(dir, "behaviour")) })
 }
 
 // recordBehaviour runs the programs of a release and of its predecessors in that release's source.

@@ -31,6 +31,8 @@ type config struct {
 	manifestErr error
 	// serving is true for the run command. Other commands give up on the broker within seconds.
 	serving bool
+	// writes is true for an operator's command that changes something.
+	writes bool
 	// network and harness are those of the [Process].
 	network *simtime.Network
 	harness *harness.Harness
@@ -70,6 +72,7 @@ func resolveSources(sys system, flags *pflag.FlagSet, scope settings.Scope) ([]c
 			Values:     v,
 			Invocation: sys.invocation(p, flags),
 			program:    p,
+			writes:     cli.Writes(flags),
 			network:    sys.network,
 			harness:    sys.harness,
 		}

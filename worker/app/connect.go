@@ -86,6 +86,7 @@ func (c config) openOptions(t *telemetry) driver.Options {
 		Logger:        t.log,
 		Tracers:       t.tracers,
 		Serving:       c.serving,
+		Writes:        c.writes,
 	}
 	if c.network != nil {
 		o.Transport = c.network.Transport

@@ -69,7 +69,7 @@ func (postgres) Open(ctx context.Context, v settings.Values, with driver.Options
 	o := c.Options
 	o.Logger = with.Logger
 	o.Configure = c.configurePool(with.ApplicationID)
-	o.AllowReadOnly = !with.Serving
+	o.AllowReadOnly = !with.Serving && !with.Writes
 
 	opened, err := pgstore.Open(ctx, o)
 	if err != nil {

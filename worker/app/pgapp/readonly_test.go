@@ -110,3 +110,31 @@ func TestCommandsThatOnlyLook_WorkWithoutWriting(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsThatWrite_NeverSettleForAStandby(t *testing.T) {
+	t.Parallel()
+	primary := postgres.StartForTest(t, postgres.Options{})
+	f := startAt(t, primary.URL())
+	f.exec("CREATE TABLE invoices (order_id text, cents bigint)")
+	f.ok("migrate")
+	f.deliver("m1", `{"id":"a","cents":5}`, "m2", `{"id":"b","reject":true}`)
+
+	_, err := f.committer().Commit(t.Context(), worker.Request{Caller: "web", Key: "doubt"}, charging(errNoResponse))
+	require.Error(t, err)
+
+	hosts := primary.StandbyForTest(t).Addr() + "," + primary.Addr()
+	url := postgres.Via(f.url, hosts) + "&default_transaction_read_only=on"
+	writer := &fixture{Env: f.Env, t: t, url: url, program: f.program}
+
+	for _, command := range []string{
+		"deadletter discard 2 --accept-warning",
+		"claims resolve doubt --caller web --as not-done --attempt 1",
+		"erase m1 --execute",
+		"manifest migrate --key body:/id --execute",
+	} {
+		code, out := offline(t, f.program, writer.environ(), strings.Fields(command+" --reason checked")...)
+		assert.Equal(t, 1, code, "%s: %s", command, out)
+		assert.Contains(t, out, "read only connection", command)
+		assert.NotContains(t, out, "read-only transaction", command)
+	}
+}

@@ -13,10 +13,32 @@ import (
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
 )
 
-// BindAuditFlags adds the flags for the operator's name and reason.
+// audited is the annotation that tells the flag of [BindAuditFlags] from a filter of the same name.
+const audited = "audited"
+
+// BindAuditFlags adds the flags for the operator's name and reason, which every change needs.
 func BindAuditFlags(flags *pflag.FlagSet, c *review.Command) {
 	flags.StringVar(&c.Why, "reason", "", "reason to record in the journal (required)")
 	flags.StringVar(&c.Actor, "actor", "", "name to record in the journal (default: the current user)")
+	flags.Lookup("reason").Annotations = map[string][]string{audited: nil}
+}
+
+// Writes reports whether a command line asks for a change: the command records who made it, and
+// this is no dry run.
+func Writes(flags *pflag.FlagSet) bool {
+	if execute, err := flags.GetBool("execute"); err == nil {
+		return execute
+	}
+	if dryRun, err := flags.GetBool("dry-run"); err == nil {
+		return !dryRun
+	}
+
+	reason := flags.Lookup("reason")
+	if reason == nil {
+		return false
+	}
+	_, ok := reason.Annotations[audited]
+	return ok
 }
 
 // BindAttempt adds --attempt, which ties a finding to the attempt that the operator checked.

@@ -50,6 +50,8 @@ type Options struct {
 	Tracers trace.TracerProvider
 	// Serving is true for the run command.
 	Serving bool
+	// Writes is true for an operator's command that changes something.
+	Writes bool
 	// ManifestOnly is true if only the manifest is read, so the store need not suit the program.
 	ManifestOnly bool
 	// Transport, if set, replaces the HTTP client of a store that has one.

@@ -61,9 +61,9 @@ The answer names any place that could not be searched completely. The queues are
 Service Bus is configured. Without --partition-value, all partitions are searched, which needs
 permission to query.
 
-A record's program, outcome and claim, and the first three named documents, get one short line each.
--o json has all that is stored: the exact IDs, the hash, the whole outcome, every document, the
-results of the steps, and the message's content if it is kept, as with WORKER_KEEP_BODIES=true.
+The text shows a record's program, outcome and claim, and shortens long values. -o json has all
+that is stored: the exact IDs, the hash, the whole outcome, the results of the steps, and the
+message's content if it is kept, as with WORKER_KEEP_BODIES=true.
 
 Exit codes: 0 something is stored for KEY (it may be only a claim), 1 the store cannot be read, 2
 invalid usage or configuration, 4 nothing is stored for KEY (what was found is still printed).`,

@@ -16,6 +16,7 @@ import (
 	"github.com/orderworker/orderworker/internal/keytext"
 	"github.com/orderworker/orderworker/internal/ops/source"
 	"github.com/orderworker/orderworker/internal/partitionkey"
+	"github.com/orderworker/orderworker/internal/storable"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/identity"
 )
@@ -112,6 +113,9 @@ func typeOf(r worker.Record) string {
 	var types []string
 	for _, source := range slices.Sorted(maps.Keys(r.Route)) {
 		types = append(types, r.Route[source])
+	}
+	if r.Type == storable.TypeInboxRecord { // the store's word for a record without a document
+		return strings.Join(types, ", ")
 	}
 	return cmp.Or(strings.Join(types, ", "), r.Type)
 }

@@ -68,15 +68,9 @@ func (s *Source) writeTimeline(out io.Writer, t timeline.Tracer, trace timeline.
 		noun = "document"
 	}
 
-	// A claim has no document yet, so the store reports the type of its own record.
-	messageType := trace.Type
-	if messageType == storable.TypeInboxRecord {
-		messageType = ""
-	}
-
 	cli.WriteFields(out, [][2]string{
 		{noun, trace.Readable},
-		{"type", messageType},
+		{"type", trace.Type},
 		{"status", statesText(trace)},
 		{"note", trace.Note},
 		{"partition", strings.Join(partitions, ", ")},

@@ -47,10 +47,10 @@ func TestGet_ShowsProgramAndOutcome(t *testing.T) {
 	require.Regexp(t, `^message +m1\ntype +payment\nprogram +shop v2\noutcome +{"status":"PAID"}\n$`, text)
 }
 
-func TestGet_ShowsClaimWithoutTheStoresType(t *testing.T) {
+func TestGet_ShowsClaim(t *testing.T) {
 	t.Parallel()
 	claim := &worker.ClaimRecord{Number: 2, Since: time.Date(2026, 3, 1, 10, 0, 0, 0, time.UTC), Lease: time.Minute}
-	text := textOf(t, storable.TypeInboxRecord, driver.Inspection{Record: worker.Record{Claim: claim}})
+	text := textOf(t, "", driver.Inspection{Record: worker.Record{Claim: claim}})
 
 	require.Regexp(t, `^message +m1\nclaim +attempt 2, since 2026-03-01T10:00:00Z, in progress, .* 1m0s\n$`, text)
 }

@@ -130,13 +130,15 @@ func (c *checker) skippedStep(t trace) bool {
 	})
 }
 
-// hadRetryPeriod reports whether a message was settled no sooner than any failing one would be. The
-// period is that of its key, and lost locks can use up the deliveries before it ends.
+// hadRetryPeriod reports whether a message was retried as long as any failing one would be: until
+// its last delivery, or until its key's retry period had passed.
 func (c *checker) hadRetryPeriod(t trace) bool {
-	delays := retrySpread - retrySpread>>(c.scenario.maxDeliveries()-1)
+	lastDelivery := slices.ContainsFunc(c.events, func(e history.Event) bool {
+		return e.Sequence == t.number && e.Delivery >= c.scenario.maxDeliveries()
+	})
 
-	return c.scenario.losesLocks() || slices.ContainsFunc(c.traces, func(other trace) bool {
-		return other.identity() == t.identity() && t.settledAt-other.at >= delays
+	return lastDelivery || slices.ContainsFunc(c.traces, func(other trace) bool {
+		return other.identity() == t.identity() && t.settledAt-other.at >= retrySpread
 	})
 }
 

@@ -47,8 +47,8 @@
 //
 // A handler may answer a violated constraint with [worker.Reject] or [worker.Ignore]. It should
 // test the error's ConstraintName, and not only its SQLSTATE: a row that fits no table partition
-// has the code of a violated check, 23514, and names no constraint. That error counts as an outage
-// unless the handler rejects or ignores the message.
+// has the code of a violated check, 23514, and names no constraint. Unless the handler rejects or
+// ignores the message, that error counts as an outage until another message of its route commits.
 //
 // # Setting up
 //

@@ -379,6 +379,14 @@ func (t *transaction) finish(ctx context.Context, d *drain.Drain) {
 	l.saveEventually(ctx, d)
 }
 
+// blameWithheld gives a message whose deliveries have run out the result that the end of the retry
+// period would have given it. Its operator must learn that reprocessing makes the withheld call.
+func (t *transaction) blameWithheld() {
+	if t.run != nil && t.run.withheldResult != nil && t.result.handlerRetries() {
+		t.result = *t.run.withheldResult
+	}
+}
+
 // handleRefusal starts the transaction of a message that admission has refused. The refusal is its
 // result, unless the message can have an [unkeyedRun].
 func (t *transaction) handleRefusal(m *azservicebus.ReceivedMessage, h Handler, refusal *reason.Refusal) {

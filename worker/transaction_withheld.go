@@ -69,14 +69,6 @@ func (t *transaction) retryPeriodIsOver() bool {
 	return attempt >= minWithheldAttempts && !since.IsZero() && time.Since(since) >= t.pipeline.config.Retry.Spread
 }
 
-// blameWithheld gives a message whose deliveries have run out the result that the end of the retry
-// period would have given it. Its operator must learn that reprocessing makes the withheld call.
-func (t *transaction) blameWithheld() {
-	if t.run != nil && t.run.withheldResult != nil && t.result.handlerRetries() {
-		t.result = *t.run.withheldResult
-	}
-}
-
 // mayCallWithheld reports whether the program or an operator accepts that a call and its fallback
 // may both be made. An operator who reprocesses a message during an outage that its handler
 // declares has accepted nothing.

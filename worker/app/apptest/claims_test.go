@@ -110,9 +110,12 @@ func TestService_ReportsALoopThatHidesItsErrors(t *testing.T) {
 	}
 
 	testClaimed(t, h, func(s *Service, log *logged) {
-		for range 4 {
+		s.Restart("WORKER_RETRY_SPREAD=5m")
+		for range 10 {
 			s.WhenRequest("POST /orders", `{}`, "Idempotency-Key: k").ThenStatus(http.StatusServiceUnavailable)
 		}
+
+		s.Advance(5 * time.Minute)
 		s.WhenRequest("POST /orders", `{}`, "Idempotency-Key: k").
 			ThenStatus(http.StatusInternalServerError).
 			ThenHeader("Retry-After", "").

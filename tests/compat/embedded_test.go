@@ -4,8 +4,6 @@ package compat
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -17,22 +15,12 @@ import (
 // releaseWithoutProcessing has workers that record none of their settings in code.
 const releaseWithoutProcessing = "643749a3"
 
-// buildEmbedded builds the program in embedded against a source tree, in place of its orderworker.
-func buildEmbedded(t *testing.T, tree version) version {
-	dir := t.TempDir()
-	source := filepath.Join(dir, "main.go")
-	require.NoError(t, os.WriteFile(source, []byte(read(t, "embedded", "main.go")), 0o600))
-
-	binary := filepath.Join(dir, "bin", "orderworker")
-	tool(t, "go", "-C", string(tree), "build", "-tags", "compat", "-o", binary, source)
-	return version(dir)
-}
-
 // Stopping a worker fails the test if that worker has already exited with an error.
 func TestUpgrade_EmbeddedWorkerRecordsItsSettings(t *testing.T) {
-	old := deploy(t, buildEmbedded(t, extract(t, releaseWithoutProcessing)))
+	source := read(t, "embedded", "main.go")
+	old := deploy(t, buildProgram(t, extract(t, releaseWithoutProcessing), source))
 	upgraded := old
-	upgraded.version = buildEmbedded(t, current)
+	upgraded.version = buildProgram(t, current, source)
 
 	generations := 0
 	start := func(d deployment) (stop func() string) {

@@ -71,6 +71,17 @@ func extract(t *testing.T, revision string) version {
 	return version(dir)
 }
 
+// buildProgram builds the source of a main package against a tree, in place of its orderworker.
+func buildProgram(t *testing.T, tree version, source string) version {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "main.go")
+	require.NoError(t, os.WriteFile(file, []byte(source), 0o600))
+
+	binary := filepath.Join(dir, "bin", "orderworker")
+	tool(t, "go", "-C", string(tree), "build", "-tags", "compat", "-o", binary, file)
+	return version(dir)
+}
+
 // command prepares a program that inherits no variables, so it cannot reach a real service.
 func (v version) command(t *testing.T, environ []string, words ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), filepath.Join(string(v), "bin", words[0]), words[1:]...)

@@ -5,6 +5,7 @@ package compat
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -51,7 +52,8 @@ func (d database) discardDeadLetter() {
 	env.WaitUntilSettled(time.Minute)
 	w.Stop()
 
-	env.Run(rejecting, strings.Fields("deadletter discard 1 --accept-warning"+audit)...)
+	discard := strings.Fields("deadletter discard 1 --accept-warning" + audit + " --archive")
+	env.Run(rejecting, append(discard, filepath.Join(d.t.TempDir(), "archive.jsonl"))...)
 }
 
 // redatedReview moves the journal of a dump to yesterday, and its archive by as much. Neither can be

@@ -117,7 +117,8 @@ func listsEveryOutcome(t *testing.T, shop *giftcard.Shop) {
 	require.Regexp(t, `r6 .* committed, follow-up-unknown`, text(0, "6001", "--scan-limit=0"))
 
 	sequence := fmt.Sprint(get(4, "6010").Listing.Entries[0].DeadLetter)
-	shop.Run(shop.Program, "deadletter", "discard", sequence, "--reason=a test card", "--accept-warning")
+	shop.Run(shop.Program, "deadletter", "discard", sequence, "--reason=a test card", "--accept-warning",
+		"--archive", t.TempDir()+"/archive")
 	require.Regexp(t, `r7 +Redeem +discarded\n.*"a test card".*UnknownCard`, text(4, "6010"))
 	require.Equal(t, states(all), states(get(0, "6001")))
 }

@@ -52,7 +52,7 @@ func TestCommandsThatOnlyLook_WorkWithoutWriting(t *testing.T) {
 
 	f.deliver("m1", `{"id":"a","cents":5}`, "m1", `{"id":"a","cents":6}`, "m3", `{"id":"c","reject":true}`,
 		"m4", `{"id":"d","reject":true}`, "unsent", `{"id":"e","to":"missing"}`)
-	f.ok("deadletter", "discard", "4", "--reason", "checked", "--accept-warning")
+	f.ok("deadletter", "discard", "4", "--reason", "checked", "--accept-warning", "--archive", t.TempDir()+"/archive")
 
 	c := f.committer()
 	_, err := c.Commit(t.Context(), worker.Request{Caller: "web", Key: "paid"}, charging(nil))

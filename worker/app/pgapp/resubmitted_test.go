@@ -27,7 +27,8 @@ func TestResubmittedElsewhere_OriginalMustBeDiscarded(t *testing.T) {
 	require.Contains(t, f.ok("deadletter", "list"), "never-applied")
 	require.Contains(t, f.ok("get", "copy"), "committed")
 
-	f.ok("deadletter", "discard", "1", "--reason", "resubmitted as copy", "--accept-warning")
+	f.ok("deadletter", "discard", "1", "--reason", "resubmitted as copy", "--accept-warning",
+		"--archive", t.TempDir()+"/archive")
 	require.Empty(t, f.DeadLetters())
 	require.Equal(t, 1, f.count("SELECT count(*) FROM invoices"))
 }

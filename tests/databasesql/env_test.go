@@ -12,6 +12,9 @@ import (
 	"github.com/orderworker/orderworker/worker/admission"
 )
 
+// enqueued is the same for every delivery, or a redelivery in the next second would be a resend.
+var enqueued = time.Now()
+
 // process handles a message. All messages have one partition.
 func process(t *testing.T, store *pgstore.Store, h worker.Handler, id, body string) worker.Result {
 	var c worker.Config
@@ -27,7 +30,7 @@ func processWith(t *testing.T, c worker.Config, store *pgstore.Store, h worker.H
 		MessageID:             id,
 		Body:                  []byte(body),
 		SequenceNumber:        new(int64(1)),
-		EnqueuedTime:          new(time.Now()),
+		EnqueuedTime:          new(enqueued),
 		ApplicationProperties: map[string]any{"shop": "a"},
 	})
 }

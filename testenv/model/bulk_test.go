@@ -2,7 +2,7 @@ package model_test
 
 import (
 	"fmt"
-	"slices"
+	"strings"
 
 	"github.com/stretchr/testify/require"
 
@@ -22,7 +22,7 @@ type bulkItem struct {
 
 // actInBulk reprocesses or imports the dead letters with one command, and names them in any order.
 func (o operator) actInBulk(d dice) {
-	letters := slices.DeleteFunc(o.snapshots(deadLetters), o.warnsOfCopy)
+	letters := o.snapshots(deadLetters)
 	d.Shuffle(len(letters), func(i, j int) { letters[i], letters[j] = letters[j], letters[i] })
 
 	items := map[int64]*bulkItem{}
@@ -42,6 +42,10 @@ func (o operator) actInBulk(d dice) {
 			o.answer(items[out.Sequence].attempt, began, out.Result)
 		},
 	}
+
+	// One message's commit can make a later one a changed copy, so this warning cannot be read ahead.
+	// The operator heeds it by accepting none, and the command must then refuse such a copy.
+	a.Command.Choice.Acknowledged = !o.migration.hidesCopies()
 
 	if d.percent(70) {
 		o.reprocessAll(a, letters)
@@ -100,11 +104,13 @@ func (o operator) checkBulkWait(item *bulkItem, all map[int64]*bulkItem) {
 }
 
 // checkBulkOrder checks that a handler runs only after the earlier messages of its session and
-// partition have their answers, and not at all if one of its session is left unapplied.
+// partition have their answers, and not at all if one of its session is left unapplied. A message
+// that the handler ignores has nothing to apply, and a worker would go on after it too.
 func (o operator) checkBulkOrder(earlier, later *bulkItem, began int) {
 	sameSession := earlier.session != "" && earlier.session == later.session
 	samePartition := o.reviewer.Settings().Partitioned() && earlier.attempt.partition == later.attempt.partition
-	leftUnapplied := earlier.outcome.Verdict == review.NeverApplied && !earlier.outcome.Result.Removed()
+	ignored := strings.HasPrefix(earlier.outcome.Detail, "The handler ignores this message")
+	leftUnapplied := earlier.outcome.Verdict == review.NeverApplied && !earlier.outcome.Result.Removed() && !ignored
 
 	answered := false
 	for _, e := range o.history.Events()[began:] {

@@ -57,6 +57,9 @@ func (s settings) admission() admission.Config {
 // movesClaims is true if a claim cannot be completed where it began.
 func (m migration) movesClaims() bool { return m == newPartition || m == leaveDefault }
 
+// hidesCopies is true if a record under a former key cannot tell a changed copy from a new message.
+func (m migration) hidesCopies() bool { return m == newKeySource || m == newComposite }
+
 func (d dice) chooseMigration(s *scenario) {
 	s.migration = oneOf(d, newConsumer, newPartition)
 	if s.migration == newPartition {
@@ -101,7 +104,7 @@ func (d dice) applyKeySourceMigration(s *scenario) {
 // warnsOfCopy reports whether an operator is warned that a dead letter may be a changed copy of a
 // message from before the migration, and knows that it is one: no MessageId is used for two orders.
 func (o operator) warnsOfCopy(letter servicebus.Snapshot) bool {
-	if o.migration != newKeySource && o.migration != newComposite {
+	if !o.migration.hidesCopies() {
 		return false
 	}
 

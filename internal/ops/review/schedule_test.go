@@ -293,6 +293,19 @@ func TestApply_MessageWithNothingToApplyHoldsNothingBack(t *testing.T) {
 	})
 }
 
+func TestApply_IgnoredMessageHoldsNothingBack(t *testing.T) {
+	withChanges(t, []change{{Session: "s"}, {Session: "s"}}, func(t *testing.T, w *changes) {
+		w.use(func(ctx context.Context, m worker.Message) (worker.Effects, error) {
+			if m.MessageID == "m1" {
+				return worker.Ignore("NotOpen"), nil
+			}
+			return handle(ctx, m)
+		})
+
+		require.Equal(t, []journal.Result{journal.Rejected, journal.Applied}, w.run(w.backwards(journal.Reprocess), nil))
+	})
+}
+
 func TestApply_DiscardsNeverWait(t *testing.T) {
 	withChanges(t, []change{{Session: "s"}, {Session: "s"}}, func(t *testing.T, w *changes) {
 		w.run(review.Application{Command: command(journal.Reprocess)}, w.messages(dead)[1:])

@@ -70,6 +70,7 @@ func (e *engine) consumerConfig(b Broker) consumer.Config {
 			Sessions:      c.Sessions,
 		},
 		Pool:            e.pools.consumer,
+		Claims:          e.pipeline.claimsOn(),
 		Concurrency:     c.Concurrency,
 		ReceiveAhead:    !c.DisableReceiveAhead,
 		RateLimit:       c.RateLimit,

@@ -203,25 +203,43 @@ func mentions(request *http.Request, document string) bool {
 	return strings.Contains(request.URL.Path+string(body), document)
 }
 
+// After a slow restart, every lease has ended, so the first message to arrive is claimed at once.
 func TestCrash_SparesTheClaimedMessagesBesideIt(t *testing.T) {
 	t.Parallel()
 
-	for _, noSessions := range []bool{false, true} {
-		t.Run(fmt.Sprint("sessions ", !noSessions), func(t *testing.T) {
+	for _, tt := range []struct {
+		fatal string
+		fleetConfig
+	}{
+		{"b-1", fleetConfig{}},
+		{"b-1", fleetConfig{noSessions: true}},
+		{"a-1", fleetConfig{noSessions: true, restartDelay: 2 * time.Minute}},
+		{"b-1", fleetConfig{noSessions: true, restartDelay: 2 * time.Minute}},
+		{"c-1", fleetConfig{noSessions: true, restartDelay: 2 * time.Minute}},
+	} {
+		name := fmt.Sprintf("%s, sessions %t, restart in %v", tt.fatal, !tt.noSessions, tt.restartDelay)
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 
-			runFleet(t, fleetConfig{claim: guideClaim, noSessions: noSessions}, func(f *fleet) {
+			tt.claim = guideClaim
+			runFleet(t, tt.fleetConfig, func(f *fleet) {
 				f.start()
 				f.send("warm-1", `{}`)
 				f.awaitSettled(time.Minute)
 
-				f.send("a-1", `{"seconds":20}`)
-				f.send("b-1", `{"crash":"after"}`)
-				f.send("c-1", `{"seconds":20}`)
+				healthy := []string{"warm-1"}
+				for _, id := range []string{"a-1", "b-1", "c-1"} {
+					if id == tt.fatal {
+						f.send(id, `{"crash":"after"}`)
+					} else {
+						f.send(id, `{"seconds":20}`)
+						healthy = append(healthy, id)
+					}
+				}
 				f.awaitSettled(time.Hour)
 
 				require.Len(f, f.deadLetters(), 1)
-				require.ElementsMatch(f, []string{"warm-1", "a-1", "c-1"}, f.applied())
+				require.ElementsMatch(f, healthy, f.applied())
 				require.Equal(f, 3, f.charged("a-1")+f.charged("b-1")+f.charged("c-1"))
 			})
 		})

@@ -56,6 +56,8 @@ type Config struct {
 	Policy policy.Config
 	// Pool runs deliveries and broker calls.
 	Pool *supervise.Pool
+	// Claims is true if messages are claimed before their handlers run.
+	Claims bool
 
 	Concurrency  int
 	ReceiveAhead bool

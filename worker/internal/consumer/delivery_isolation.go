@@ -82,9 +82,13 @@ func (d *delivery) awaitCrashIsolation(ctx context.Context) {
 	d.isolationPlace = c.crashIsolation.join(rank)
 
 	// Until the breaker has closed, the worker limits how many messages it receives, and parking
-	// would defeat that limit.
+	// would defeat that limit. A claim ends the limit before its handler runs, so the others must be
+	// let in now. Otherwise huge, if it is received first, is claimed, which lets book in too late for
+	// the order and just in time to die.
 	if state, _ := c.breaker.Watch(); state == breaker.Closed {
 		d.resources.Park()
+	} else if c.config.Claims {
+		d.resources.WithoutStore()
 	}
 	if !backoff.SleepUnless(ctx, c.stop, gatherTime) {
 		return

@@ -203,6 +203,17 @@ func TestCheck_AcceptsValidHistories(t *testing.T) {
 			store(history.ReadDocument, "1", 200),
 			broker(history.Complete, "1", 1, "L1"),
 		}},
+		{name: "carrier of a copy that commits between two reads", expect: carried, events: []history.Event{
+			broker(history.Send, "1", 1, ""),
+			broker(history.Lock, "1", 1, "L1"),
+			store(history.ExecuteBatch, "r1", 207),
+			broker(history.Send, "1", 2, ""),
+			broker(history.Lock, "1", 2, "L2"),
+			store(history.ExecuteBatch, "r1", 200, "r1", "1"),
+			broker(history.Complete, "1", 2, "L2"),
+			readBatch("1", ""),
+			broker(history.Complete, "1", 1, "L1"),
+		}},
 		{name: "discarded dead letter", events: []history.Event{
 			broker(history.Send, "a", 1, ""),
 			broker(history.Lock, "a", 1, "L1"),

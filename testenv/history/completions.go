@@ -108,10 +108,12 @@ func carried(v *view, id, carrier string) (found []int) {
 	return found
 }
 
-// missed reports whether a read between two positions failed to return the document.
+// missed reports whether a read between two positions failed to return the document. A read that
+// must reach the primary is a batch, which fails with a status of 207.
 func missed(events []Event, from, until int) bool {
 	return slices.ContainsFunc(events, func(e Event) bool {
-		return e.Op == ReadDocument && !read(e) && from <= e.Seq && e.Seq < until
+		failed := e.Op == ReadDocument && !read(e) || e.Op == ExecuteBatch && e.Status == http.StatusMultiStatus
+		return failed && from <= e.Seq && e.Seq < until
 	})
 }
 

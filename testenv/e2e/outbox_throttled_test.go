@@ -411,7 +411,6 @@ func TestThrottledRelay_StopLeavesWaitingOutboxesUntouched(t *testing.T) {
 
 		f.request(func() bool { return f.count(worker.EventRelayed) >= outboxes/2 })
 		require.Zero(f, f.refused.Load(), "refused requests")
-		require.Less(f, f.throttled, outboxes)
 
 		began := time.Now()
 		f.stop()

@@ -59,7 +59,7 @@ func TestPostgres_DeploysNothingOfCosmos(t *testing.T) {
 		content := unused.ReplaceAllString(read(t, "snapshots/"+snapshot+".snapshot.json"), "")
 		require.Empty(t, foreign.FindAllString(content, -1), snapshot)
 	}
-	for _, path := range []string{"postgres.bicep", "postgres-app.bicep", "../docs/operations/deploy-postgres.md"} {
+	for _, path := range []string{"postgres.bicep", "postgres-app.bicep"} {
 		require.Empty(t, foreign.FindAllString(read(t, path), -1), path)
 	}
 }

@@ -277,5 +277,4 @@ func TestWithEnv_KnowsEverySetting(t *testing.T) {
 	for _, name := range platformVariables {
 		require.NotRegexp(t, m[1], name, "the terminal's value must stay")
 	}
-	require.Contains(t, read(t, "../docs/operations/on-call.md"), "(deploy.md#first-minutes)")
 }

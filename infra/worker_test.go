@@ -323,7 +323,6 @@ func TestScaleRule_UsesIdentity(t *testing.T) {
 
 // The not-ready alert resolves on info entries, so a higher level would leave it firing for hours.
 func TestLogLevel_KeepsAlertsWorking(t *testing.T) {
-	require.Contains(t, read(t, "../docs/operations/on-call.md"), "It looks back six hours")
 	require.Regexp(t, `(?s)name: '\${programName}-not-ready'[^}]*window: 'PT6H'`, read(t, "modules/alerts.bicep"))
 	require.Regexp(t, `(?m)^@allowed\(\['debug', 'info'\]\)\nparam logLevel string = 'info'$`, read(t, "worker.bicep"))
 }

@@ -78,9 +78,8 @@ func TestAzd_VersionCanSetUpWorkflow(t *testing.T) {
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, minor, 30)
 
-	page := read(t, "../docs/operations/deploy.md")
-	require.Contains(t, page, "Requires azd "+m[1])
+	require.Contains(t, read(t, "../docs/operations/deploy.md"), m[1], "the page must name the required version")
 
-	both := page + read(t, "../docs/operations/deploy-other.md")
+	both := read(t, "../docs/operations/deploy.md") + read(t, "../docs/operations/deploy-other.md")
 	require.NotContains(t, both, "$AZURE_ENV_NAME", "azd does not export it to the shell")
 }

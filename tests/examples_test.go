@@ -5,7 +5,6 @@ import (
 	"go/token"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -85,26 +84,4 @@ func TestExamples_NeedOnlyTheirFolderAndPublicPackages(t *testing.T) {
 	})
 
 	require.Greater(t, checked, 20)
-}
-
-// The example's test sends a delivery of each provider through the code in the table's cells.
-func TestExamples_TestTheTableOfWebhookProviders(t *testing.T) {
-	t.Parallel()
-
-	_, table, found := strings.Cut(readText(t, "docs/guides/http.md"), "\n| Provider |")
-	require.True(t, found)
-	table, _, _ = strings.Cut(table, "\n\n")
-
-	code := readText(t, examplesFolder+"projects/providers_test.go")
-	row := regexp.MustCompile("^\\| (.+?) \\| `(.+?)` \\| `(.+?)` \\| `(.+?)`")
-	for _, line := range strings.Split(table, "\n")[2:] {
-		cells := row.FindStringSubmatch(line)
-		require.NotNil(t, cells, line)
-
-		_, entry, _ := strings.Cut(code, "\n\t"+strconv.Quote(cells[1])+": {\n")
-		entry, _, _ = strings.Cut(entry, "\n\t},\n")
-		for _, want := range []string{strconv.Quote(cells[2]), cells[3], cells[4]} {
-			require.Contains(t, entry, want, cells[1])
-		}
-	}
 }

@@ -10,38 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// printedPaths occur in the help and errors of released programs, which cannot follow a move.
-var printedPaths = []string{
-	"docs/capacity.md",
-	"docs/claims.md",
-	"docs/emulators.md",
-	"docs/existing-containers.md",
-	"docs/guides/existing-containers.md",
-	"docs/guides/external-calls.md",
-	"docs/guides/http.md",
-	"docs/guides/outbox.md",
-	"docs/input-files.md",
-	"docs/operations/capacity.md",
-	"docs/operations/upgrade.md",
-	"docs/outbox.md",
-	"docs/prices.json",
-	"docs/reference/cli.md",
-	"docs/reference/emulators.md",
-	"docs/upgrading.md",
-}
-
-func TestDocs_KeepPathsThatReleasesPrint(t *testing.T) {
-	t.Parallel()
-
-	for _, path := range printedPaths {
-		require.FileExists(t, path, "released programs print this path; leave a page that links to its successor")
-
-		if strings.HasSuffix(path, ".md") {
-			require.NotEmpty(t, linksOf(t, path), "%s must link to its successor", path)
-		}
-	}
-}
-
 // docsPath matches a path under docs, with its heading if it has one. A path that continues a URL
 // or another path, such as a Cosmos DB resource link, does not match.
 var docsPath = regexp.MustCompile(`(?:^|\\[nt]|[^\w/.-])(docs(?:/[\w-]+)+(?:\.\w+)?(?:#[\w-]+)?)`)

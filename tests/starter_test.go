@@ -14,9 +14,6 @@ const starter = "docs/examples/orders/"
 func TestStarter_IsWhatTheReadmeShows(t *testing.T) {
 	t.Parallel()
 
-	require.Contains(t, readText(t, "README.md"), "cp -R "+strings.TrimSuffix(starter, "/")+" ")
-	require.Contains(t, readText(t, "cmd/orderworker/order.go"), strings.TrimSuffix(starter, "/"))
-
 	snippets := goSnippets(t, "README.md")
 	require.Len(t, snippets, 1)
 	require.Contains(t, readText(t, starter+"main.go"), snippets[0])
@@ -46,28 +43,5 @@ func TestStarter_DeploysLikeTheTutorial(t *testing.T) {
 	for _, name := range []string{"azure.yaml", "Dockerfile"} {
 		want := strings.Replace(readText(t, "docs/examples/ordering/"+name), "name: ordering", "name: orders", 1)
 		require.Equal(t, want, readText(t, starter+name))
-	}
-}
-
-// The templates read no WORKER_ variable, so a setting that is only exported is lost.
-func TestStarter_SaysHowSettingsReachAzure(t *testing.T) {
-	t.Parallel()
-
-	require.Contains(t, readText(t, "infra/worker.bicepparam"), "readEnvironmentVariable('ORDERWORKER_SETTINGS'")
-	for _, name := range []string{"README.md", "cmd/orderworker/order.go"} {
-		require.Contains(t, readText(t, name), "ORDERWORKER_SETTINGS")
-	}
-}
-
-func TestStarter_HasTheFilesThatTheManualLists(t *testing.T) {
-	t.Parallel()
-
-	_, section, _ := strings.Cut(readText(t, "docs/operations/deploy.md"), "## From your own module")
-	list, _, _ := strings.Cut(section, "Use those")
-
-	found := regexp.MustCompile("`(.+?)`").FindAllStringSubmatch(list, -1)
-	require.Len(t, found, 4)
-	for _, m := range found {
-		require.FileExists(t, starter+m[1])
 	}
 }

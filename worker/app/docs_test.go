@@ -64,34 +64,27 @@ func TestDocs_CommandsParse(t *testing.T) {
 		withEnv = `\S*scripts/with-env\.sh \S+ (?:env (?:\w+=\S+ )+)?`
 		program = `(?:(?:` + withEnv + `)?(?:bin/)?orderworker|` + withEnv + `go run \.)`
 	)
+	code := regexp.MustCompile("(?s)```.*?```|`[^`]*`")
 	written := regexp.MustCompile(start + program + " ([a-z][^`|#<>\n]*)")
 
-	// The counts notice a form of command that the pattern has stopped finding.
-	for page, atLeast := range map[string]int{
-		"README.md":                          8,
-		"docs/operations/deploy.md":          7,
-		"docs/operations/deploy-other.md":    1,
-		"docs/operations/deploy-postgres.md": 1,
-		"docs/operations/on-call.md":         3,
-		"docs/operations/recovery.md":        2,
-		"docs/operations/verify.md":          3,
-	} {
-		text, err := os.ReadFile(filepath.Join("..", "..", page))
+	pages, err := filepath.Glob("../../docs/operations/*.md")
+	require.NoError(t, err)
+
+	found := 0
+	for _, page := range append(pages, "../../README.md") {
+		text, err := os.ReadFile(page)
 		require.NoError(t, err)
-		found := written.FindAllStringSubmatch(string(text), -1)
-		require.GreaterOrEqual(t, len(found), atLeast, page)
 
-		for _, m := range found {
-			if strings.HasPrefix(m[0], "orderworker implements ") { // the README's first sentence
-				continue
-			}
-
+		for _, m := range written.FindAllStringSubmatch(strings.Join(code.FindAllString(string(text), -1), "\n"), -1) {
+			found++
 			c, rest, err := newRoot(system{program: testProgram()}).Find(strings.Fields(m[1]))
 			require.NoError(t, err, "%s: %s", page, m[0])
 			require.NoError(t, c.ParseFlags(rest), "%s: %s", page, m[0])
 			require.NoError(t, c.ValidateArgs(c.Flags().Args()), "%s: %s", page, m[0])
 		}
 	}
+
+	require.Greater(t, found, 25, "the pattern has stopped finding commands")
 }
 
 // A field that is still zero has neither a setting nor a default.

@@ -19,7 +19,7 @@ import (
 
 const caller = "provider"
 
-// providers has the table of the HTTP guide, and builds a delivery as each provider documents it.
+// providers has each provider's key and route, and builds a delivery as the provider documents it.
 // Every event concerns the same object, so that the object's ID fails as a key.
 var providers = map[string]struct {
 	key      string
@@ -31,7 +31,7 @@ var providers = map[string]struct {
 		key:   "body:/id",
 		route: worker.ByBody("/type"),
 		verify: func(r *http.Request, body []byte) (string, error) {
-			return caller, webhook.ValidatePayload(body, r.Header.Get("Stripe-Signature"), secret)
+			return caller, validatePayload(body, r.Header.Get("Stripe-Signature"), secret)
 		},
 		delivery: func(secret, id, kind string) (string, []string) {
 			body := stripeEvent(id, kind, `{"id":"pi_1"}`)
@@ -62,7 +62,7 @@ var providers = map[string]struct {
 	"Standard Webhooks": {
 		key:    "header:webhook-id",
 		route:  worker.ByBody("/type"),
-		verify: func(r *http.Request, body []byte) (string, error) { return caller, wh.Verify(body, r.Header) },
+		verify: verifyStandard,
 		delivery: func(secret, id, kind string) (string, []string) {
 			body, now := fmt.Sprintf(`{"type":%q,"data":{"id":"c1"}}`, kind), fmt.Sprint(time.Now().Unix())
 			return body, []string{
@@ -84,28 +84,17 @@ var providers = map[string]struct {
 	},
 }
 
-// webhook and wh stand in for the libraries of Stripe and Standard Webhooks.
-var (
-	webhook = struct {
-		ValidatePayload func(body []byte, header, secret string) error
-	}{validatePayload}
-
-	wh standardWebhook
-)
-
 func standardSignature(secret, id, timestamp, body string) string {
 	key, _ := base64.StdEncoding.DecodeString(secret)
 	return "v1," + base64.StdEncoding.EncodeToString(sign(string(key), id+"."+timestamp+"."+body))
 }
 
-type standardWebhook struct{}
-
-func (standardWebhook) Verify(body []byte, h http.Header) error {
-	want := standardSignature(secret, h.Get("webhook-id"), h.Get("webhook-timestamp"), string(body))
-	if h.Get("webhook-signature") != want {
-		return errors.New("no signature matches")
+func verifyStandard(r *http.Request, body []byte) (string, error) {
+	want := standardSignature(secret, r.Header.Get("webhook-id"), r.Header.Get("webhook-timestamp"), string(body))
+	if r.Header.Get("webhook-signature") != want {
+		return "", errors.New("no signature matches")
 	}
-	return nil
+	return caller, nil
 }
 
 // serving returns a program with the routes that add registers.

@@ -299,8 +299,8 @@ func checkSkipped(ledger *steps.Ledger, res *result) *result {
 	}
 	return &result{cause: CauseInvalidEffects, reason: reason.StepSkipped, err: rejection, detail: fmt.Sprintf(
 		"An earlier run completed step %q, but this run %s without reaching it. Nothing was committed, and the "+
-			"claim keeps the step's result. Make the handler call worker.OnceResult on that branch and try "+
-			"again, or close the claim, reverse the call and discard any dead letter.",
+			"claim keeps the step's result. To keep the call, make the handler read it with worker.OnceResult on "+
+			"that branch, and try again. To undo it, close the claim, reverse the call and discard any dead letter.",
 		skipped[0].Name, answer)}
 }
 

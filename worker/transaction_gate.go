@@ -42,7 +42,8 @@ func (t *transaction) withStore(ctx context.Context, g consumer.Gate, call func(
 	case blame == breaker.Message && res.cause != CauseUncertain:
 		return result{err: res.err}.as(CauseUnstorable, reason.NeverStorable,
 			"The store has failed on this message for a long time while committing others. "+
-				"Check the message's size and content, then reprocess it. Last error: "+res.err.Error())
+				"If part of the store was down or throttled, reprocess the message after the recovery. "+
+				"Otherwise check its size and content first. Last error: "+res.err.Error())
 	}
 	return res
 }

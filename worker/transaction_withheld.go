@@ -50,7 +50,7 @@ func (t *transaction) judgeWithheld(ctx context.Context, res *result) *result {
 		return res
 	}
 
-	log.WarnContext(ctx, "the handler fails while one of its steps is not called")
+	log.WarnContext(ctx, "the handler keeps failing, and the worker does not call one of its steps")
 	final := result{}.as(CauseInvalidEffects, reason.StepSkipped, fmt.Sprintf(
 		"%v. %s Nothing was committed, and the claim keeps the results of the other steps. %s",
 		withheld, fixWithheld(withheld), res.detail))
@@ -83,7 +83,7 @@ func fixWithheld(withheld error) string {
 	if errors.Is(withheld, steps.ErrFull) {
 		return "Make fewer calls for one message, for example by sending a message for each."
 	}
-	return "If the handler needs both calls, make it return the errors of Once, for example with errors.Join. " +
-		"If the later step is a fallback, end the handler's own failure before you reprocess, which may " +
-		"otherwise make both calls, and try both providers in one step from now on."
+	return "If the message needs both calls, make the handler return the errors of Once, for example with " +
+		"errors.Join. If the later step replaces the failed one, fix the handler's error before you reprocess, or " +
+		"both calls may be made; then put both providers in one step."
 }

@@ -39,9 +39,9 @@ const (
 	ConflictUnread      = "ConflictUnread"      // the store rejected the create but has no document to compare
 	DocumentsMissing    = "DocumentsMissing"    // some of the stored documents are missing
 	ClaimExpired        = "ClaimExpired"        // an earlier attempt may have had an external effect
-	StepSkipped         = "StepSkipped"         // a rerun left out a Once step, or was refused one
+	StepSkipped         = "StepSkipped"         // a completed step was left out, or a failed one not retried
 	PartitionFull       = "PartitionFull"       // the logical partition is full
-	NeverStorable       = "NeverStorable"       // the store rejects this particular message
+	NeverStorable       = "NeverStorable"       // the store fails on this message, but accepts others
 )
 
 // Handler rejections and repeated failures.
@@ -51,7 +51,7 @@ const (
 	HandlerPanic        = "HandlerPanic"        // the handler panicked at every delivery
 	HandlerError        = "HandlerError"        // the handler failed at every delivery
 	Timeout             = "Timeout"             // the handler timed out on every delivery
-	StateKeptChanging   = "StateKeptChanging"   // the read set changed before every commit
+	StateKeptChanging   = "StateKeptChanging"   // every commit met changed reads or a deadlock
 	ChangeTargetMissing = "ChangeTargetMissing" // the document to patch does not exist
 	ConditionFailed     = "ConditionFailed"     // a patch condition is false, or an inserted document exists
 	InvalidBody         = "InvalidBody"         // the body does not decode into the handler's type

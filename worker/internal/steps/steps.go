@@ -22,7 +22,7 @@ const Max = 16
 var (
 	ErrClosed   = errors.New("steps: the claim has ended")
 	ErrStarted  = errors.New("steps: the step has begun and has no result")
-	ErrReplaced = errors.New("an earlier run went on to another step after a failed one")
+	ErrReplaced = errors.New("after a step failed, an earlier run went on to another, which may be its fallback")
 	ErrFull     = fmt.Errorf("a message can have at most %d Once steps", Max)
 )
 

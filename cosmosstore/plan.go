@@ -13,6 +13,7 @@ import (
 	"github.com/orderworker/orderworker/internal/indoubt"
 	"github.com/orderworker/orderworker/internal/partitionkey"
 	"github.com/orderworker/orderworker/internal/storable"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/fingerprint"
 	"github.com/orderworker/orderworker/worker/identity"
@@ -344,9 +345,9 @@ func (p plan) checkBounds(changes bool) error {
 	}
 
 	return storable.TooMuch(changes,
-		"%d write(s) totalling %d bytes, but a request is limited to %d. Send attachments by "+
+		"%s totalling %d bytes, but a request is limited to %d. Send attachments by "+
 			"reference, and numbers of more than 15 digits as strings, because such numbers are stored twice",
-		len(p.operations), size, storable.MaxBytes)
+		textfmt.Count(len(p.operations), "write"), size, storable.MaxBytes)
 }
 
 // single reports whether the plan is one create, which needs no batch.

@@ -1,7 +1,10 @@
 // Package textfmt has the text helpers that error messages and reports share.
 package textfmt
 
-import "unicode/utf8"
+import (
+	"strconv"
+	"unicode/utf8"
+)
 
 // Prefix returns the longest prefix of text that has at most limit bytes and splits no character.
 func Prefix[T ~string | ~[]byte](text T, limit int) string {
@@ -22,3 +25,6 @@ func Plural(n int, noun string) string {
 	}
 	return noun + "s"
 }
+
+// Count returns n with its regular noun, such as "1 path" or "2 paths".
+func Count(n int, noun string) string { return strconv.Itoa(n) + " " + Plural(n, noun) }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 )
 
@@ -91,7 +92,21 @@ func newRoot(sys system) *cobra.Command {
 		return &usageError{fmt.Errorf("%w. See %s --help", err, c.CommandPath())}
 	})
 	root.AddCommand(newDemo(sys), newOfficial(sys), newQuery(sys), newTorture(sys))
+
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(c *cobra.Command) error {
+		c.Flags().VisitAll(hideBoolSyntax)
+		return usage(c)
+	})
+
 	return root
+}
+
+// hideBoolSyntax hides a flag's IsBoolFlag method, for which pflag prints "[=true|false]".
+func hideBoolSyntax(f *pflag.Flag) {
+	if f.Value.Type() == "bool" {
+		f.Value = struct{ pflag.Value }{f.Value}
+	}
 }
 
 // noArgs rejects arguments with an error that names them.

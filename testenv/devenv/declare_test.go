@@ -69,7 +69,7 @@ func TestQuery_ReadsSeededHierarchicalContainer(t *testing.T) {
 func TestSeed_WarnsOfLikelyMistakes(t *testing.T) {
 	_, printed := served(t, "--seed", tempFile(t, `{"id":"a"} {"id":"a"}`), "--seed", tempFile(t, ""))
 	require.Contains(t, printed, "has no documents")
-	require.Contains(t, printed, "1 document(s) replaced another")
+	require.Contains(t, printed, "1 document replaced another")
 	require.Contains(t, printed, `"a" lacks a value of the partition key /pk`)
 }
 

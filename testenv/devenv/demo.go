@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/traffic"
 )
@@ -138,7 +139,7 @@ func (d *demo) play(ctx context.Context, steps ...func(context.Context) error) e
 	}
 
 	if wrong := d.report(); wrong > 0 {
-		return fmt.Errorf("%d message(s) had an unexpected outcome; see the lines marked WRONG", wrong)
+		return fmt.Errorf("%s had an unexpected outcome; see the lines marked WRONG", textfmt.Count(wrong, "message"))
 	}
 
 	sent := map[int64]traffic.Message{}

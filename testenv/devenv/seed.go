@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/internal/userfile"
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
 )
@@ -82,8 +83,8 @@ func seed(account *cosmosdb.Account, target container, name string, warnings io.
 	// Cosmos DB accepts both of these, but in a seed file they are usually mistakes.
 	stored := account.Documents(target.database, target.ID)
 	if replaced := existing + loaded - len(stored); replaced > 0 {
-		fmt.Fprintf(warnings, "devenv: warning: %s: %d document(s) replaced another with the same id and partition\n",
-			name, replaced)
+		fmt.Fprintf(warnings, "devenv: warning: %s: %s replaced another with the same id and partition\n",
+			name, textfmt.Count(replaced, "document"))
 	}
 	for _, d := range stored {
 		if strings.Contains(d.Partition, "{}") { // the wire form of an undefined value

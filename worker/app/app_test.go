@@ -54,13 +54,13 @@ func TestProgram_ReportsAllValidationErrors(t *testing.T) {
 			require.Equal(t, cli.ExitUsage, code)
 			require.Empty(t, stdout)
 			require.Contains(t, stderr, tt.want)
-			require.Contains(t, stderr, "1 error(s)")
+			require.Contains(t, stderr, "1 error")
 		})
 	}
 
 	code, _, stderr := runAs(t, Program{}, nil, "--help")
 	require.Equal(t, cli.ExitUsage, code)
-	require.Contains(t, stderr, "3 error(s)")
+	require.Contains(t, stderr, "3 errors")
 }
 
 func TestProgram_UsesOnlyItsOwnName(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orderworker/orderworker/internal/brokerfault"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
@@ -56,7 +57,7 @@ Exit codes: 0 if the worker can run, 1 if the check itself failed, 2 for invalid
 				return err
 			}
 			if faults > 0 {
-				return cli.WithCode(cli.ExitDifferent, fmt.Errorf("%d fault(s) found", faults))
+				return cli.WithCode(cli.ExitDifferent, fmt.Errorf("%s found", textfmt.Count(faults, "fault")))
 			}
 
 			return nil

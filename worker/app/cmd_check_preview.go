@@ -9,6 +9,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/body"
 	"github.com/orderworker/orderworker/internal/ops/source"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
@@ -77,8 +78,8 @@ func (r *checkReport) preview(
 		r.addFinding(driver.Warning, "messages",
 			"If the settings are wrong, correct them before starting the worker. If the messages are "+
 				"invalid, let it dead-letter them.",
-			"the worker would dead-letter each of the %d message(s) peeked, the first %s: %s",
-			refused, strings.TrimPrefix(first.Decision, "dead-letter "), fullStop(first.Why))
+			"the worker would dead-letter the %s peeked, the first %s: %s",
+			textfmt.Count(refused, "message"), strings.TrimPrefix(first.Decision, "dead-letter "), fullStop(first.Why))
 	}
 
 	r.Previews = r.Previews[:min(len(r.Previews), shown)]

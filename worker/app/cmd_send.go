@@ -13,6 +13,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/brokerfault"
 	"github.com/orderworker/orderworker/internal/messagejson"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
@@ -45,7 +46,7 @@ Exit codes: 0 if all were sent, 1 if a send failed, 2 for invalid input, setting
 			warnOfEncoding(sys, messages)
 			warnOfMissingIDs(sys, messages)
 			if checkOnly {
-				_, err := fmt.Fprintf(sys.Stdout, "%d message(s) can be sent\n", len(messages))
+				_, err := fmt.Fprintf(sys.Stdout, "%s can be sent\n", textfmt.Count(len(messages), "message"))
 				return err
 			}
 
@@ -77,8 +78,9 @@ func warnOfEncoding(sys system, messages []*azservicebus.AMQPAnnotatedMessage) {
 	}
 
 	if len(affected) > 0 {
-		fmt.Fprintf(sys.Stderr, "warning: %d message(s), starting with message %d, have a JSON body that is not "+
-			"UTF-8 and will be dead-lettered as InvalidUTF8. Save the file as UTF-8\n", len(affected), affected[0])
+		fmt.Fprintf(sys.Stderr, "warning: %s, starting with message %d, will be dead-lettered as InvalidUTF8 for "+
+			"a JSON body that is not UTF-8. Save the file as UTF-8\n",
+			textfmt.Count(len(affected), "message"), affected[0])
 	}
 }
 
@@ -93,8 +95,9 @@ func warnOfMissingIDs(sys system, messages []*azservicebus.AMQPAnnotatedMessage)
 	}
 
 	if len(affected) > 0 {
-		fmt.Fprintf(sys.Stderr, "warning: %d message(s), starting with message %d, have no message_id. With the "+
-			"default key, each is applied again if it is sent again\n", len(affected), affected[0])
+		fmt.Fprintf(sys.Stderr, "warning: no message_id in %s, starting with message %d. With the default key, "+
+			"such a message is applied again if it is sent again\n",
+			textfmt.Count(len(affected), "message"), affected[0])
 	}
 }
 
@@ -141,7 +144,7 @@ func sendAll(ctx context.Context, cfg config, messages []*azservicebus.AMQPAnnot
 	}
 
 	meter.Clear()
-	_, err = fmt.Fprintf(sys.Stdout, "%d message(s) sent to %s\n", len(messages), cfg.Broker.SendsTo())
+	_, err = fmt.Fprintf(sys.Stdout, "%s sent to %s\n", textfmt.Count(len(messages), "message"), cfg.Broker.SendsTo())
 	return err
 }
 

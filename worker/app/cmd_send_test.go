@@ -44,7 +44,7 @@ func TestSend_CheckNeedsNoBroker(t *testing.T) {
 	t.Parallel()
 	code, stdout, _ := execute(t, nil, "{\"message_id\":\"1\",\"body\":{}}\n", "send", "--check")
 	require.Equal(t, cli.ExitOK, code)
-	require.Equal(t, "1 message(s) can be sent\n", stdout)
+	require.Equal(t, "1 message can be sent\n", stdout)
 }
 
 func TestSend_ExplainsUnreachableBroker(t *testing.T) {
@@ -147,7 +147,7 @@ func TestSend_RejectsInvalidInput(t *testing.T) {
 		{"empty file", "", []string{file("empty", "")}, filepath.Join(folder, "empty") + " contains no messages"},
 		{"no file", "", []string{filepath.Join(folder, "none")}, filepath.Join(folder, "none") + ": no such file"},
 		{"folder", "", []string{folder}, "is a directory"},
-		{"two files", "", []string{"a", "b"}, "accepts at most 1 arg(s)"},
+		{"two files", "", []string{"a", "b"}, "accepts at most 1 argument"},
 		{"zeros", "", []string{file("zeros", "{}\x00")}, "line 1:"},
 		{"compressed file", "", []string{file("gz", "\x1f\x8b\x08\x00rest")}, "line 1:"},
 		{"Latin-1 file", "", []string{file("latin", "{\"body\":\"caf\xe9\"}")}, "line 1:"},
@@ -203,7 +203,7 @@ func TestSend_WarnsOfMissingID(t *testing.T) {
 
 	code, _, stderr = execute(t, nil, named+`{"body":{}}`, "send", "--check")
 	require.Equal(t, cli.ExitOK, code, stderr)
-	require.Contains(t, stderr, "1 message(s), starting with message 3, have no message_id")
+	require.Contains(t, stderr, "no message_id in 1 message, starting with message 3")
 }
 
 func TestSend_WarnsOfCodePageText(t *testing.T) {
@@ -211,7 +211,7 @@ func TestSend_WarnsOfCodePageText(t *testing.T) {
 	input := "[\n{\"creation_time\":\"2026-03-04 10:00:00Z\"},\n{\n\"body\":{\"name\":\"M\xfcller\"}}]"
 	code, stdout, stderr := execute(t, nil, input, "send", "--check")
 	require.Equal(t, cli.ExitOK, code, stderr)
-	require.Contains(t, stdout, "2 message(s)")
+	require.Contains(t, stdout, "2 messages")
 	require.Contains(t, stderr, "starting with message 2")
 }
 

@@ -132,7 +132,7 @@ func TestConfig_RejectsInvalidCombinations(t *testing.T) {
 			t.Parallel()
 			_, err := loadConfig(t, append(good[:len(good):len(good)], tt.more...))
 			require.ErrorContains(t, err, tt.want)
-			require.Contains(t, err.Error(), "1 error(s)", "each fault is reported once")
+			require.Contains(t, err.Error(), "1 error", "each fault is reported once")
 
 			code, ok := cli.CodeOf(err)
 			require.True(t, ok)

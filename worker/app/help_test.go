@@ -221,3 +221,13 @@ func newPlanFile(t *testing.T) string {
 	d.ok("plan", "--file", name)
 	return name
 }
+
+func TestHelp_ShowsBooleanFlagsWithoutValue(t *testing.T) {
+	t.Parallel()
+
+	_, help, _ := execute(t, nil, "", "send", "--check", "--help")
+
+	require.Regexp(t, `--check  +\w`, help)
+	require.NotContains(t, help, "true|false")
+	require.NotContains(t, help, "(default false)")
+}

@@ -183,6 +183,7 @@ const eventAssigned = "assigned_message_ids"
 const assignedFix = "Every send gets a new one, so repeats are not detected. Have the sender set a stable " +
 	"MessageId, which JMS cannot, or choose a property or a body member with WORKER_KEY before the first message"
 
+// assignedText keeps its "(s)", because copies of the senders example match it in their tests.
 func assignedText(n int) string {
 	return fmt.Sprintf("%d message(s) have a MessageId that looks assigned by the broker or by JMS", n)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
@@ -149,7 +150,7 @@ func (p Program) validate() error {
 	if len(faults) == 0 {
 		return nil
 	}
-	return fmt.Errorf("invalid app.Program, %d error(s):\n%w", len(faults), errors.Join(faults...))
+	return fmt.Errorf("invalid app.Program, %s:\n%w", textfmt.Count(len(faults), "error"), errors.Join(faults...))
 }
 
 func (p Program) faults() []error {

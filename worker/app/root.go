@@ -46,6 +46,9 @@ func (s system) console() cli.Console {
 // Parsers, cobra and the SDKs quote invalid input, and any value may be a misplaced secret.
 func (s system) redact(text string) string { return settings.Redact(text, s.Environ, s.Args) }
 
+// argumentCounts gives cobra's errors about the number of arguments a real plural.
+var argumentCounts = strings.NewReplacer(" 1 arg(s), ", " 1 argument, ", " arg(s), ", " arguments, ")
+
 // run executes one command line and returns its exit code.
 func run(ctx context.Context, sys system) int {
 	root := newRoot(sys)
@@ -65,7 +68,7 @@ func run(ctx context.Context, sys system) int {
 		return cli.ExitOK
 	}
 
-	fmt.Fprintf(sys.Stderr, "%s: %s\n", sys.program.Name, sys.redact(err.Error()))
+	fmt.Fprintf(sys.Stderr, "%s: %s\n", sys.program.Name, sys.redact(argumentCounts.Replace(err.Error())))
 	if code, ok := cli.CodeOf(err); ok {
 		return code
 	}

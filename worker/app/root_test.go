@@ -34,7 +34,7 @@ func TestRun_ExplainsUsageErrors(t *testing.T) {
 		{"unknown subcommand", []string{"deadletter", "nope"}, `unknown command "nope" for "orderworker deadletter"`},
 		{"unexpected argument", []string{"run", "extra"}, `Usage: orderworker run [flags]`},
 		{"missing argument", []string{"get"}, `Usage: orderworker get [KEY] [flags]`},
-		{"too many arguments", []string{"get", "a", "b"}, `accepts 1 arg(s), received 2`},
+		{"too many arguments", []string{"get", "a", "b"}, `accepts 1 argument, received 2`},
 		{
 			"no such flag", []string{"run", "--nonsense"},
 			"unknown flag: --nonsense\nUsage: orderworker run [flags]\nSee orderworker run --help",

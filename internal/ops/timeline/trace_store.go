@@ -10,6 +10,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/ops/pending"
 	"github.com/orderworker/orderworker/internal/ops/source"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -137,7 +138,7 @@ func (s *search) addOutbox(ctx context.Context, at source.Location, committedAt 
 		return err
 	}
 
-	detail := fmt.Sprintf("%d outgoing message(s) have not been sent.", len(u.Messages))
+	detail := fmt.Sprintf("The outbox holds %s.", textfmt.Count(len(u.Messages), "unsent message"))
 	if u.LastError != "" {
 		detail += " Last error: " + u.LastError
 	}

@@ -186,6 +186,6 @@ func TestURL_IsAcceptedIfReadAsMeant(t *testing.T) {
 	} {
 		_, out := offline(t, billing(), []string{brokerEnv, stopEnv, "WORKER_ALLOW_KEYS=true", "POSTGRES_URL=" + url},
 			"run")
-		require.Contains(t, out, "1 error(s)", url)
+		require.Contains(t, out, "1 error", url)
 	}
 }

@@ -64,7 +64,7 @@ func TestSettings_AreRejectedByName(t *testing.T) {
 		code, out := offline(t, billing(), environ, args...)
 		require.Equal(t, 2, code, tt.given)
 		require.Contains(t, out, tt.want)
-		require.Contains(t, out, "2 error(s)")
+		require.Contains(t, out, "2 errors")
 		require.NotContains(t, out, "s3cret")
 		requireOwnWords(t, out)
 	}
@@ -80,7 +80,7 @@ func TestSettings_AreAccepted(t *testing.T) {
 		{"POSTGRES_USER=u", "POSTGRES_PASSWORD=p", "POSTGRES_DB=d", "POSTGRES_HOST=h", "POSTGRES_PORT=1"},
 	} {
 		_, out := offline(t, billing(), append([]string{brokerEnv, localEnv, stopEnv}, given...), "run")
-		require.Contains(t, out, "1 error(s)", given)
+		require.Contains(t, out, "1 error", given)
 		require.NotContains(t, out, "warning", given)
 	}
 }
@@ -90,7 +90,7 @@ func TestSettings_OfAnotherProgramOnlyWarn(t *testing.T) {
 	_, out := offline(t, billing(), []string{brokerEnv, localEnv, stopEnv, "COSMOS_KEY=s3cret"}, "run")
 
 	require.Contains(t, out, "warning: COSMOS_KEY is ignored: it does not apply to PostgreSQL")
-	require.Contains(t, out, "1 error(s)")
+	require.Contains(t, out, "1 error")
 	require.NotContains(t, out, "s3cret")
 }
 
@@ -158,7 +158,7 @@ func TestSources_MayUseDifferentStores(t *testing.T) {
 
 	environ := []string{brokerEnv, localEnv, stopEnv, "COSMOS_ENDPOINT=http://127.0.0.1:1", "COSMOS_KEY=a2V5"}
 	_, out = offline(t, mixed(), append(environ, "WORKER_GROUP_COMMIT=true", "WORKER_INBOX_RECORD=true"), "run")
-	require.Contains(t, out, "1 error(s)", "a shared setting applies where it can")
+	require.Contains(t, out, "1 error", "a shared setting applies where it can")
 	require.NotContains(t, out, "warning")
 
 	_, out = offline(t, mixed(), slices.Concat(environ, []string{"BILLING_COSMOS_DATABASE=shop"}), "run")

@@ -89,7 +89,12 @@ func UseLine(c *cobra.Command) string {
 func FlagUsages(flags []*pflag.Flag) string {
 	var set pflag.FlagSet
 	for _, f := range flags {
-		set.AddFlag(f)
+		shown := *f
+		if f.Value.Type() == "bool" {
+			// This hides IsBoolFlag, for which pflag prints "[=true|false]".
+			shown.Value = struct{ pflag.Value }{f.Value}
+		}
+		set.AddFlag(&shown)
 	}
 	return set.FlagUsagesWrapped(helpWidth)
 }

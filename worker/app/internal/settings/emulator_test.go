@@ -27,7 +27,7 @@ func TestEmulators_InAPrivateNetworkNeedAllowKeys(t *testing.T) {
 		"emulators.dev.svc", "emulators.dev.svc.cluster.local", "172.17.0.1", "[fd00::2]",
 	} {
 		_, err := loadOne(t, withoutTLS(host))
-		require.ErrorContains(t, err, "2 error(s)", host)
+		require.ErrorContains(t, err, "2 errors", host)
 		require.ErrorContains(t, err, "SERVICEBUS_CONNECTION_STRING: "+fixEmulatorElsewhere)
 		require.ErrorContains(t, err, "COSMOS_ENDPOINT: "+fixEmulatorElsewhere)
 
@@ -54,7 +54,7 @@ func TestEmulators_AreNeverPublic(t *testing.T) {
 func TestEmulators_GetNoToken(t *testing.T) {
 	t.Parallel()
 	_, err := loadOne(t, append(withoutTLS("cosmos"), allowKeysEnv, "COSMOS_KEY="))
-	require.ErrorContains(t, err, "1 error(s)")
+	require.ErrorContains(t, err, "1 error")
 	require.ErrorContains(t, err, "COSMOS_KEY: not set, and tokens cannot be sent over plain http")
 
 	c, err := loadOne(t, []string{namespaceEnv, endpointEnv})

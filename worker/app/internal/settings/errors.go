@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 )
 
@@ -37,7 +38,7 @@ func (l errorList) join() error {
 		items.WriteString("\n  - " + e.Error())
 	}
 
-	return fmt.Errorf("invalid configuration, %d error(s):%s", len(l), &items)
+	return fmt.Errorf("invalid configuration, %s:%s", textfmt.Count(len(l), "error"), &items)
 }
 
 // addNew keeps only the first error for each variable, which is the closest to the cause.

@@ -40,7 +40,7 @@ func TestLoad_DoesNotTakeARefusedSettingForUnset(t *testing.T) {
 		for _, given := range valid {
 			name, value, _ := strings.Cut(given, "=")
 			_, err := loadOne(t, append(slices.Clone(valid), name+`="`+value+`"`))
-			require.ErrorContains(t, err, "1 error(s):\n  - "+name+": the value is in quotes")
+			require.ErrorContains(t, err, "1 error:\n  - "+name+": the value is in quotes")
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestConfig_ReportsAllErrors(t *testing.T) {
 func TestConfig_ReportsRelatedErrors(t *testing.T) {
 	t.Parallel()
 	_, err := loadOne(t, []string{namespaceEnv, endpointEnv, "WORKER_HASH_IGNORE=/a", "WORKER_HASH_ONLY=/b~2"})
-	require.ErrorContains(t, err, "2 error(s)")
+	require.ErrorContains(t, err, "2 errors")
 	require.ErrorContains(t, err, "WORKER_HASH_IGNORE: cannot be combined with WORKER_HASH_ONLY")
 	require.ErrorContains(t, err, "WORKER_HASH_ONLY: ")
 }

@@ -25,7 +25,7 @@ func TestSettings_NameThePlaceOfAMisplacedSecret(t *testing.T) {
 	} {
 		name, _, _ := strings.Cut(given, "=")
 		_, err := loadOne(t, []string{namespaceEnv, endpointEnv, given})
-		require.EqualError(t, err, "invalid configuration, 1 error(s):\n  - "+name+": "+want)
+		require.EqualError(t, err, "invalid configuration, 1 error:\n  - "+name+": "+want)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestSettings_NameThePlaceOfAnotherSettingsSecret(t *testing.T) {
 	} {
 		name, _, _ := strings.Cut(given, "=")
 		_, err := loadOne(t, withEmulator(given))
-		require.EqualError(t, err, "invalid configuration, 1 error(s):\n  - "+name+": "+want)
+		require.EqualError(t, err, "invalid configuration, 1 error:\n  - "+name+": "+want)
 	}
 
 	_, err := loadOne(t, withEmulator(broker+emulatorString+";"+account, "COSMOS_KEY="+key))

@@ -61,7 +61,7 @@ func TestSources_ResolvePrefixedVariables(t *testing.T) {
 			"SHOP_WORKER_LOG_LEVEL: applies to the whole process. Set WORKER_LOG_LEVEL",
 			[]string{"SHOP_WORKER_LOG_LEVEL=debug"},
 		},
-		{"shared error is reported once", "1 error(s)", []string{"WORKER_HASH_FORM=loud"}},
+		{"shared error is reported once", "1 error", []string{"WORKER_HASH_FORM=loud"}},
 		{
 			"separate settings", "",
 			[]string{

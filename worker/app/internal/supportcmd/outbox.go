@@ -79,7 +79,8 @@ func destinations(u worker.Unsent) string {
 }
 
 func describeOutbox(u worker.Unsent) string {
-	return textfmt.Visible(fmt.Sprintf("%d message(s) of %s to %s", len(u.Messages), u.DocumentID, destinations(u)))
+	return textfmt.Visible(fmt.Sprintf("%s of %s to %s",
+		textfmt.Count(len(u.Messages), "message"), u.DocumentID, destinations(u)))
 }
 
 func newOutboxList(h Host) *cobra.Command {

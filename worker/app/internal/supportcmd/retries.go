@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orderworker/orderworker/internal/ops/source"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
@@ -130,7 +131,7 @@ Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid s
 			}
 
 			n, err := source.RetryNow(c.Context(), sequences)
-			fmt.Fprintf(h.Stdout, "%d message(s) now due for a retry.\n", n)
+			fmt.Fprintf(h.Stdout, "%s now due for a retry.\n", textfmt.Count(n, "message"))
 			if err == nil && n < len(sequences) {
 				return errors.New("some of the messages are not waiting on this replica")
 			}

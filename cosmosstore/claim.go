@@ -138,7 +138,8 @@ func (cc *commitCall) handleExistingClaim(ctx context.Context, r *worker.Record)
 func (cc *commitCall) isStored(r *worker.Record) bool {
 	stored, wanted := r.Claim, cc.commit.Claim
 
-	fresh := wanted.Lease == 0 || !stored.Over && time.Since(stored.Since) < wanted.Lease/3
+	recentlyRenewed := !stored.Over && time.Since(stored.Since) < wanted.Lease/3
+	fresh := wanted.Lease == 0 || recentlyRenewed
 	sameState := stored.Released == wanted.Released && stored.Lease == wanted.Lease &&
 		stored.DeadLettered == wanted.DeadLettered && stored.OnceOnly == wanted.OnceOnly &&
 		stored.Awaiting == wanted.Awaiting

@@ -63,7 +63,8 @@ func (cc *commitCall) handleFailure(ctx context.Context) (*worker.Outcome, error
 	// Suppose that the first write is stored and its response is lost, and a proxy answers the
 	// second with 400. That could dead-letter a committed message, so look for its record first.
 	specificToMessage := w.class == clientError || w.class == tooLarge || w.class == partitionFull
-	mayBeStored := w.class == unexpected || cc.stats.unconfirmedWrites > 0 && specificToMessage
+	rejectedAfterLostResponse := specificToMessage && cc.stats.unconfirmedWrites > 0
+	mayBeStored := w.class == unexpected || rejectedAfterLostResponse
 	if !mayBeStored {
 		return nil, cc.permanentError(ctx)
 	}
@@ -121,7 +122,8 @@ func (cc *commitCall) handleFailedChange(ctx context.Context) (*worker.Outcome, 
 // its version and its condition.
 func (cc *commitCall) handleFailedPatch(ctx context.Context, c planned, gone bool) error {
 	var found readResult
-	if !gone && (c.version != nil || c.ETag != "" && c.Condition != "") {
+	hasETagAndCondition := c.ETag != "" && c.Condition != ""
+	if !gone && (c.version != nil || hasETagAndCondition) {
 		var err error
 		found, err = cc.lookup().current(ctx, c.ID)
 		if err != nil {

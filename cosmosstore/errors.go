@@ -127,7 +127,8 @@ func (cc *commitCall) permanentError(ctx context.Context) error {
 	}
 
 	// A 413 for a small plan comes from a proxy.
-	inconclusive := w.class == clientError || w.class == tooLarge && !cc.plan.large()
+	proxyLimit := w.class == tooLarge && !cc.plan.large()
+	inconclusive := w.class == clientError || proxyLimit
 	if !inconclusive {
 		err := cc.store.failed(ctx, cc.conn, w.result)
 		if u, ok := errors.AsType[*worker.UnstorableError](err); ok {

@@ -48,7 +48,8 @@ func (s *Store) Find(ctx context.Context, partition, documentID string) (worker.
 		return l.find(ctx, ids[1:])
 	}
 
-	unrecorded := errors.Is(err, worker.ErrNotFound) || err == nil && r.Attempt == ""
+	plainDocument := err == nil && r.Attempt == ""
+	unrecorded := errors.Is(err, worker.ErrNotFound) || plainDocument
 	if !unrecorded || l.conn.layout.inboxRecords || l.conn.layout.byID() {
 		return r, err
 	}
@@ -202,7 +203,8 @@ func (l lookup) readRecord(ctx context.Context, id string) (readResult, error) {
 // because the commit may have landed since.
 func (l lookup) recordOfOutbox(ctx context.Context, outbox readResult, ids []string) (*worker.Record, error) {
 	r, err := l.record(ctx, ids)
-	if err != nil || r != nil && r.Attempt == outbox.attempt() {
+	sameCommit := r != nil && r.Attempt == outbox.attempt()
+	if err != nil || sameCommit {
 		return r, err
 	}
 	return l.recordFrom(ctx, outbox)
@@ -222,7 +224,8 @@ func (l lookup) recordFrom(ctx context.Context, found readResult) (*worker.Recor
 	}
 
 	r := found.record(serviceTime(found.response.date))
-	separate := r.DocumentID != l.documentID || r.Type == storable.TypeInboxRecord && r.Attempt != ""
+	typedAsRecord := r.Type == storable.TypeInboxRecord && r.Attempt != ""
+	separate := r.DocumentID != l.documentID || typedAsRecord
 	r.DocumentID = l.documentID
 	if r.Unknown != "" || r.Claim != nil { // its parts are unknown or not yet written
 		return &r, nil

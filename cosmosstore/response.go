@@ -126,7 +126,8 @@ func neverSent(err error) bool {
 	_, unknownHost := errors.AsType[*net.DNSError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
-	return ok && connection.Op == "dial" || unknownHost || untrusted || notTLS || errors.Is(err, syscall.ECONNREFUSED)
+	dialFailed := ok && connection.Op == "dial"
+	return dialFailed || unknownHost || untrusted || notTLS || errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // transportErrorText returns an error's message without the URL that net/http adds.

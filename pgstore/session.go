@@ -252,9 +252,10 @@ func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 
 	// Only an error about the message's own data is a reason to reject or ignore it.
 	_, rejected := errors.AsType[*worker.RejectError](err)
+	ignored := err == nil && e.Ignored() != ""
 	aboutData := classOf(pg) == classIntegrity || classOf(pg) == classDataException || pg.Code == codeRaised
 	switch {
-	case aboutData && (rejected || err == nil && e.Ignored() != ""):
+	case aboutData && (rejected || ignored):
 		return nil
 	case lacksPartition(pg) && !later && !declared:
 		return noPartition(pg)

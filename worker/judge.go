@@ -119,7 +119,9 @@ func JudgeRecord(c Commit, r Record, rehash Rehash) Judgement {
 	}
 
 	// A claim without an external call leaves the key free for any content.
-	madeNoCall := r.Claim != nil && (r.Claim.Released || len(r.Steps) == 0 && !r.InDoubt())
+	released := r.Claim != nil && r.Claim.Released
+	unused := r.Claim != nil && len(r.Steps) == 0 && !r.InDoubt()
+	madeNoCall := released || unused
 	if madeNoCall {
 		return ClaimExpired
 	}

@@ -90,7 +90,9 @@ func (l *locator) find(ctx context.Context, m *incomingMessage) (located, error)
 	}
 
 	record, err := p.find(ctx, l.home.partition, l.homeID)
-	if original.earlier != nil && (errors.Is(err, ErrNotFound) || err == nil && record.ordinary()) {
+	absent := errors.Is(err, ErrNotFound)
+	ordinary := err == nil && record.ordinary()
+	if original.earlier != nil && (absent || ordinary) {
 		return original, nil
 	}
 	return located{record: record, other: other}, err
@@ -134,7 +136,8 @@ func (l *locator) supersedes(ctx context.Context, at earlierLocation, earlier Re
 // in a [TxStore] no partition has any.
 func (l *locator) forbidsRunAt(at earlierLocation) bool {
 	homeHasDocuments := l.pipeline.txs == nil && l.home.partition != l.homeID
-	return at.superseded || homeHasDocuments && at.partition != l.home.partition
+	missesDocuments := homeHasDocuments && at.partition != l.home.partition
+	return at.superseded || missesDocuments
 }
 
 // isEarlier reports whether at is an earlier location.

@@ -127,7 +127,8 @@ func (r *result) declines() bool {
 
 // failedInStore reports whether the store has failed on this one message, as opposed to an outage.
 func (r *result) failedInStore() bool {
-	return r.cause == CauseUnstorable || r.cause == CauseUncertain && r.judgement == notJudged
+	writeFailed := r.cause == CauseUncertain && r.judgement == notJudged
+	return r.cause == CauseUnstorable || writeFailed
 }
 
 // storeDecided reports whether the result rests on state that the store saw after the run, such as

@@ -281,7 +281,8 @@ func hasStringAt(text []byte, pointer string) bool {
 
 func typeAt(text []byte, pointer string) string {
 	raw, found := fingerprint.Extract(text, pointer)
-	if string(raw) == "null" || !found && (len(text) == 0 || json.Valid(text)) {
+	absent := !found && (len(text) == 0 || json.Valid(text))
+	if absent || string(raw) == "null" {
 		return ""
 	}
 	if name, ok := fingerprint.Unquote(raw); ok {

@@ -62,7 +62,8 @@ func (e *unkeyedRun) conclude(ctx context.Context, res *result) *result {
 	interrupted := ctx.Err() != nil || errors.Is(res.err, ErrStopping)
 
 	// Middleware that fails may have missed the key or the partition, which no retry would supply.
-	if e.revoked.Load() || e.ignoring() && !final && !interrupted {
+	middlewareFailed := e.ignoring() && !final && !interrupted
+	if e.revoked.Load() || middlewareFailed {
 		return refused(e.refusal)
 	}
 	return res

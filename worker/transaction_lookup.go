@@ -148,7 +148,8 @@ func (t *transaction) lookUpAfterRun(ctx context.Context, res *result) *result {
 		// A record of other content is not this message's late write. It can explain the run's
 		// result only if the run has read documents.
 		found := t.judgeFound(record)
-		if found != nil && (found.judgement != Conflict || t.run == nil || t.run.observed().stateful) {
+		mayHaveRead := t.run == nil || t.run.observed().stateful
+		if found != nil && (found.judgement != Conflict || mayHaveRead) {
 			return found
 		}
 	case !errors.Is(err, ErrNotFound):

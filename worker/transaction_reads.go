@@ -70,7 +70,9 @@ func (t *transaction) mayHaveOldETags(res *result) bool {
 	if len(t.commit.Reads) == 0 || t.run.observed().changed != "" || t.hung() {
 		return false
 	}
-	return res.cause == CauseStateMoved || res.dependsOnReads() && res.storeDecided()
+
+	decidedOnLaterState := res.dependsOnReads() && res.storeDecided()
+	return res.cause == CauseStateMoved || decidedOnLaterState
 }
 
 // refreshETags checks the reads of a commit that the store has failed with res. It returns nil if

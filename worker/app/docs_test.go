@@ -64,6 +64,7 @@ func TestDocs_CommandsParse(t *testing.T) {
 		withEnv = `\S*scripts/with-env\.sh \S+ (?:env (?:\w+=\S+ )+)?`
 		program = `(?:(?:` + withEnv + `)?(?:bin/)?orderworker|` + withEnv + `go run \.)`
 	)
+	word := regexp.MustCompile(`(?:"[^"]*"|'[^']*'|\S)+`)
 	code := regexp.MustCompile("(?s)```.*?```|`[^`]*`")
 	written := regexp.MustCompile(start + program + " ([a-z][^`|#<>\n]*)")
 
@@ -77,7 +78,7 @@ func TestDocs_CommandsParse(t *testing.T) {
 
 		for _, m := range written.FindAllStringSubmatch(strings.Join(code.FindAllString(string(text), -1), "\n"), -1) {
 			found++
-			c, rest, err := newRoot(system{program: testProgram()}).Find(strings.Fields(m[1]))
+			c, rest, err := newRoot(system{program: testProgram()}).Find(word.FindAllString(m[1], -1))
 			require.NoError(t, err, "%s: %s", page, m[0])
 			require.NoError(t, c.ParseFlags(rest), "%s: %s", page, m[0])
 			require.NoError(t, c.ValidateArgs(c.Flags().Args()), "%s: %s", page, m[0])

@@ -130,6 +130,7 @@ func (d *delivery) passUntilDecided(ctx context.Context) policy.Action {
 		if passDue {
 			d.pass(ctx)
 		}
+		d.resources.LeaveLine() // only with a concurrency of one
 
 		s := d.job.Status()
 		d.crashes.passed(ctx, s.Cause, s.Runs > runsBefore) // only in a session that counts crashes

@@ -80,6 +80,7 @@ func (d *delivery) awaitCrashIsolation(ctx context.Context) {
 		rank = -rank
 	}
 	d.isolationPlace = c.crashIsolation.join(rank)
+	d.resources.LeaveLine()
 
 	// Until the breaker has closed, the worker limits how many messages it receives, and parking
 	// would defeat that limit. A claim ends the limit before its handler runs, so the others must be

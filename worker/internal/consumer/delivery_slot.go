@@ -30,6 +30,10 @@ func (d *delivery) LikelyToFail() bool {
 
 // slotForPass waits for the slot in which a pass begins.
 func (d *delivery) slotForPass(ctx context.Context) error {
+	if !d.resources.AwaitLine(ctx, d.Cutoff()) {
+		return interruption(ctx)
+	}
+
 	// An isolated message is no retry, or shutdown would return it without a run.
 	hasWaited := d.resources.Parked() || d.wasDeferred()
 	retry := hasWaited && !d.isolated()
@@ -78,6 +82,8 @@ func (d *delivery) slotForRun(ctx context.Context) error {
 // parkAsLikelyToFail lets another message be received in the place of one that is likely to fail,
 // and returns the priority with which that one queues for a slot.
 func (d *delivery) parkAsLikelyToFail() flow.Priority {
+	d.resources.LeaveLine()
+
 	// Parking a deferred message would only bring in the next deferred one, which the broker keeps
 	// at no cost.
 	if !d.wasDeferred() || !d.c.flow.ManyParked() {

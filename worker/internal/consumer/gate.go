@@ -100,6 +100,7 @@ func (d *delivery) Cutoff() <-chan struct{} {
 // Sleep implements [Gate].
 func (d *delivery) Sleep(ctx context.Context, wait time.Duration) error {
 	d.c.waiting.EndProbe(d.sequence)
+	d.resources.LeaveLine()
 	d.releaseForWait(ctx)
 
 	if !backoff.SleepUnless(ctx, d.c.stop, wait) {

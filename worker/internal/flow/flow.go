@@ -2,7 +2,7 @@
 //
 //   - Link credits limit how many messages are received. See [Credits], and [ahead] for receiving
 //     more than there are slots.
-//   - Slots limit how many run. See [slots].
+//   - Slots limit how many run. See [slots], and [line] for the order if there is only one.
 //   - The rate limit spaces out the runs.
 //   - The settlement limit bounds how many are being settled.
 //
@@ -54,6 +54,7 @@ type Controller struct {
 	config   Config
 	credits  *Credits
 	slots    slots
+	line     line          // empty unless there is one slot
 	hung     level         // slots occupied by calls that ignored their context
 	limiter  *rate.Limiter // nil if unlimited
 	ahead    ahead

@@ -12,6 +12,7 @@ type Resources struct {
 	flow     *Controller
 	sequence int64
 	size     int64
+	place    chan struct{} // nil unless the message is in the [line]
 
 	credit       func() // releases the credit; nil once called
 	hasSlot      bool
@@ -34,13 +35,47 @@ func (f *Controller) Track(sequence int64, size int, credit func()) *Resources {
 }
 
 // TrackReceived is [Controller.Track] for a message from the receive loop, and takes its credit.
+// With one slot, the message also joins the [line].
 func (f *Controller) TrackReceived(sequence int64, size int) *Resources {
 	f.credits.Take()
 	f.ahead.arrived(int64(size))
 
 	r := f.Track(sequence, size, f.ahead.free)
 	r.measured = f.config.ReceiveAhead
+	if f.config.Concurrency == 1 {
+		r.place = f.line.join()
+	}
 	return r
+}
+
+// AwaitLine waits until no message is before this one in the [line]. It returns false if ctx ends
+// or stop is closed while it waits.
+func (r *Resources) AwaitLine(ctx context.Context, stop <-chan struct{}) bool {
+	if r.place == nil {
+		return true
+	}
+
+	select {
+	case <-r.place:
+	case <-ctx.Done():
+	case <-stop:
+	}
+
+	select {
+	case <-r.place:
+		return true
+	default:
+		return false
+	}
+}
+
+// LeaveLine lets later messages go ahead, if this one is in the [line]. Call it after the first
+// pass, and before any earlier wait that a failure has caused.
+func (r *Resources) LeaveLine() {
+	if r.place != nil {
+		r.flow.line.leave(r.place)
+		r.place = nil
+	}
 }
 
 // ExcludeFromReceiveAhead is for a message that might never be delivered again if it were returned.
@@ -152,6 +187,8 @@ func (r *Resources) BeginSettlement() {
 // Close ends the delivery. It does not release the credit, which a session keeps for its next
 // message.
 func (r *Resources) Close() {
+	r.LeaveLine()
+
 	f := r.flow
 	if r.settling {
 		f.settling.release(Fresh)

@@ -238,8 +238,7 @@ func TestTelemetry_RepeatsNoSecret(t *testing.T) {
 		{"OTEL_EXPORTER_OTLP_TRACES_HEADERS", "api-key=hush%", malformed},
 		{"OTEL_EXPORTER_OTLP_LOGS_HEADERS", "hush", malformed},
 		{"OTEL_EXPORTER_OTLP_HEADERS", "Authorization=Bearer hush==, x-team = a%20b", "^$"},
-		{"OTEL_EXPORTER_OTLP_TIMEOUT", "AccountKey=hush", "<redacted>"},
-		{"OTEL_EXPORTER_OTLP_TIMEOUT", "soon", "soon"},
+		{"OTEL_EXPORTER_OTLP_TIMEOUT", "AccountKey=hush", "OTEL_EXPORTER_OTLP_TIMEOUT"},
 	} {
 		t.Run(tt.value, func(t *testing.T) {
 			collector := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
@@ -256,8 +255,9 @@ func TestTelemetry_RepeatsNoSecret(t *testing.T) {
 			require.Regexp(t, tt.want, out.String())
 			require.NotContains(t, out.String(), "hush")
 
-			otel.Handle(errors.New("collector unavailable"))
+			otel.Handle(errors.New("collector unavailable after " + os.Getenv("OTEL_EXPORTER_OTLP_TIMEOUT")))
 			require.Contains(t, out.String(), "collector unavailable", "later errors are logged")
+			require.NotContains(t, out.String(), "hush")
 		})
 	}
 }

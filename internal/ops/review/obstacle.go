@@ -91,9 +91,6 @@ var obstacles = map[string]Obstacle{
 	reason.TTLExpired:               NoObstacle,
 	reason.HeaderSizeExceeded:       NoObstacle,
 
-	// Earlier releases set these, and their dead letters may still be in a queue.
-	"UnsupportedContentType": NoObstacle,
-	"IncompleteOrder":        NoObstacle,
-	"InvalidDocuments":       NoObstacle,
-	"LineConflict":           DocumentExists,
+	// The worker never sets this deprecated code, so it is a handler's own.
+	"UnsupportedContentType": HandlerRejected,
 }

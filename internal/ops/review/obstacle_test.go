@@ -56,7 +56,6 @@ func TestVerdict_IsRejectedOnlyByTheHandlersDecision(t *testing.T) {
 	}{
 		"expired in the worker":     {reason.TTLExpired, reason.TTLExpired, neverApplied},
 		"expired after a resubmit":  {reason.TTLExpired, "CardDeclined", neverApplied},
-		"code of an older release":  {"InvalidDocuments", "InvalidDocuments", neverApplied},
 		"the handler's own code":    {"CardDeclined", "CardDeclined", review.StateRejected},
 		"the default of rejections": {reason.Rejected, reason.Rejected, review.StateRejected},
 	} {
@@ -146,6 +145,23 @@ func TestPlan_LeavesOutHandlerRejections(t *testing.T) {
 				require.NoError(t, err)
 				require.Len(t, plan.Steps, tt.steps)
 				require.Equal(t, tt.code, summary.Counts[0].Reason)
+			})
+		})
+	}
+}
+
+// Release 2d238b6 set these codes itself, and they are natural choices for a handler.
+func TestPlan_TakesAFormerCodeForARejection(t *testing.T) {
+	for _, code := range []string{"IncompleteOrder", "InvalidDocuments", "LineConflict", "UnsupportedContentType"} {
+		t.Run(code, func(t *testing.T) {
+			withChanges(t, []change{{Reason: code}}, func(t *testing.T, w *changes) {
+				require.Equal(t, review.StateRejected, w.list(review.Filter{})[0].Verdict.State())
+
+				byDefault, _ := w.plan(review.Planning{})
+				require.Empty(t, byDefault.Steps)
+
+				byReason, _ := w.plan(review.Planning{Filter: review.Filter{Reasons: []string{code}}})
+				require.Equal(t, []journal.Result{journal.Applied}, w.run(byReason, nil))
 			})
 		})
 	}

@@ -186,6 +186,7 @@ func (c config) reviewSettings(sys system, forwarded bool) source.Settings {
 	s.Queue = c.Broker.Queue
 	s.Lock = c.Worker.LockDuration
 	s.RequiresSession = c.Worker.Sessions
+	s.NoSessions = c.KnownWithoutSessions(c.history) && !forwarded // those may come from any entity
 	s.StopsSessions = c.Worker.StopSessions
 	s.Forwarded = forwarded
 	s.MaxDeliveries = c.Worker.MaxDeliveryCount

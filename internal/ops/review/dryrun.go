@@ -67,7 +67,7 @@ func (r *run) keepPlacements() {
 }
 
 func (r *run) wouldDo(ctx context.Context, s journal.PlanStep, item Item) Outcome {
-	session := orderedSession(s.Action, r.Command.Choice, item.DeadLetter)
+	session := orderedSession(s.Action, r.Command.Choice, item.DeadLetter, r.settings)
 	if out, waits := r.gaps.wait(session, stepOf(item, s.Action)); waits {
 		return out
 	}

@@ -51,7 +51,7 @@ func Notices(m *queue.Message, s source.Settings, now time.Time) []Notice {
 		add(NoticeReturned, "It was resubmitted before (%d times, last at %s) and came back.", n, textfmt.Time(at))
 	}
 
-	switch id := m.SessionID(); {
+	switch id := sessionOf(m, s); {
 	case id == "":
 	case m.StopsSession(s):
 		add(NoticeStopped, "Session %q is stopped: its later messages wait until this one is resolved.", id)

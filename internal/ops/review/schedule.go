@@ -76,7 +76,7 @@ type entrant struct {
 
 func (r *run) entrant(ctx context.Context, number int64, m *queue.Message) entrant {
 	step := r.steps[number]
-	e := entrant{number: number, session: orderedSession(step.Action, r.Command.Choice, m)}
+	e := entrant{number: number, session: orderedSession(step.Action, r.Command.Choice, m, r.settings)}
 	if len(r.steps) > 1 {
 		e.ties = r.tiesOf(ctx, step, m)
 	}

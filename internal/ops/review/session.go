@@ -30,12 +30,21 @@ func (o Outcome) leavesGap() bool {
 	return !done && !o.passable && outstanding(o.Verdict)
 }
 
-// orderedSession returns the session in whose order an action applies a message, or "".
-func orderedSession(a journal.Action, c Choice, m *queue.Message) string {
-	if a == journal.Discard || a == journal.Resolve && !c.Resolution.Done {
+// sessionOf returns the session to which a message belongs, or "". A SessionId alone does not make a
+// session: every subscription of a topic receives it, including those that keep no order.
+func sessionOf(m *queue.Message, s source.Settings) string {
+	if s.NoSessions && !m.StopsSession(s) {
 		return ""
 	}
 	return m.SessionID()
+}
+
+// orderedSession returns the session in whose order an action applies a message, or "".
+func orderedSession(a journal.Action, c Choice, m *queue.Message, s source.Settings) string {
+	if a == journal.Discard || a == journal.Resolve && !c.Resolution.Done {
+		return ""
+	}
+	return sessionOf(m, s)
 }
 
 // gaps holds, for each session, the first outcome that left a message outstanding. The rest of that
@@ -91,7 +100,7 @@ func newPlannedSessions() plannedSessions {
 // that remains.
 func (p plannedSessions) add(item Item, action journal.Action, leftOut string, s source.Settings) string {
 	m := item.DeadLetter
-	session := orderedSession(action, Choice{}, m)
+	session := orderedSession(action, Choice{}, m, s)
 	if session == "" {
 		return leftOut
 	}

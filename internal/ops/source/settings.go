@@ -55,6 +55,9 @@ type Settings struct {
 	KeyMemory time.Duration
 	// RequiresSession is true for a session-enabled entity.
 	RequiresSession bool
+	// NoSessions is true if the entity is known to have no sessions. If neither field is set, a
+	// message with a SessionId is taken to belong to a session.
+	NoSessions bool
 	// StopsSessions is true if a dead letter stops its session.
 	StopsSessions bool
 	// Forwarded is true if the dead letters were forwarded to the queue itself.

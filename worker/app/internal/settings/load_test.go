@@ -1,8 +1,10 @@
 package settings
 
 import (
+	"context"
 	"errors"
 	"log/slog"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/orderworker/orderworker/cosmosstore"
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app/internal/flagvalue"
@@ -125,18 +128,39 @@ func TestConfig_DefaultsMatchTheLibrary(t *testing.T) {
 	t.Parallel()
 	c, err := loadOne(t, []string{namespaceEnv, endpointEnv})
 	require.NoError(t, err)
-	require.Equal(t, worker.RetryConfig{
-		Attempts:  4,
-		Base:      500 * time.Millisecond,
-		Max:       15 * time.Second,
-		HoldFor:   10 * time.Minute,
-		Spread:    2 * time.Hour,
-		MaxLocked: 2000,
-	}, c.Worker.Retry)
 
-	require.Equal(t, worker.BreakerConfig{Failures: 5, ProbeBase: time.Second, ProbeMax: 30 * time.Second},
-		c.Worker.Breaker)
-	require.Equal(t, worker.WatchdogConfig{Silence: 15 * time.Second, Stuck: 10 * time.Second}, c.Worker.Watchdog)
+	// The library applies its defaults in private, so they are read from a pipeline.
+	inEffect := func(c worker.Config) map[string]any {
+		handler := func(context.Context, worker.Message) (worker.Effects, error) { return worker.Effects{}, nil }
+		c.Manifest = worker.ManifestConfig{}
+		p, err := worker.NewPipeline(c, struct{ worker.Store }{}, worker.HandlerFunc(handler))
+		require.NoError(t, err)
+
+		values := map[string]any{}
+		addScalars(values, "Config", reflect.ValueOf(p).Elem().FieldByName("config").Elem())
+		return values
+	}
+
+	library := inEffect(worker.Config{Admission: c.Worker.Admission})
+	require.NotZero(t, library["Config.Retry.Attempts"])
+	require.Equal(t, library, inEffect(c.Worker))
+	require.Equal(t, manifest.AdmissionOf(admission.Config{}), manifest.AdmissionOf(c.Worker.Admission))
+}
+
+// addScalars adds the numbers and booleans in v to values, by path.
+func addScalars(values map[string]any, path string, v reflect.Value) {
+	switch {
+	case v.Kind() == reflect.Struct:
+		for field, value := range v.Fields() {
+			addScalars(values, path+"."+field.Name, value)
+		}
+	case v.Kind() == reflect.Bool:
+		values[path] = v.Bool()
+	case v.CanInt():
+		values[path] = v.Int()
+	case v.CanFloat():
+		values[path] = v.Float()
+	}
 }
 
 func TestConfig_FieldErrorsNameTheirVariable(t *testing.T) {

@@ -5,9 +5,9 @@
 #
 # To build another program: --build-arg PACKAGE=./cmd/payments --build-arg TITLE=payments.
 #
-# The digest pins the multi-platform index. The base image is not a build argument, because
-# Dependabot cannot update those. To use a mirror, see docs/operations/deploy.md.
-FROM --platform=${BUILDPLATFORM:-linux/amd64} docker.io/library/golang:1.26.8-bookworm@sha256:a688600ca24f8a4d3ca77f95b0dd40704a9fc787c826660eb7ba0b641b8b175d AS build
+# The base image is not a build argument, because Dependabot cannot update those. To use a mirror, see
+# docs/operations/deploy.md.
+FROM --platform=${BUILDPLATFORM:-linux/amd64} docker.io/library/golang:1.26.12-bookworm AS build
 WORKDIR /src
 ENV CGO_ENABLED=0 GOFLAGS=-mod=readonly GOTOOLCHAIN=local
 

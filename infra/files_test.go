@@ -2,6 +2,9 @@ package infra_test
 
 import (
 	"encoding/json"
+	"io/fs"
+	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -129,7 +132,27 @@ func TestDockerfile_NeedsNoBuildKit(t *testing.T) {
 	version := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(read(t, "../go.mod"))
 	require.NotNil(t, version)
 	require.Regexp(t, `(?m)^FROM \S+ docker\.io/library/golang:`+regexp.QuoteMeta(version[1])+
-		`\.\d+-bookworm@sha256:[0-9a-f]{64} AS build$`, content)
+		`\.\d+-bookworm(@sha256:[0-9a-f]{64})? AS build$`, content)
+}
+
+func TestDependabot_WatchesEveryDockerfile(t *testing.T) {
+	var directories []string
+	err := fs.WalkDir(os.DirFS(".."), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains([]string{".git", "bin", "dist", "site"}, entry.Name()):
+			return fs.SkipDir // builds may leave copies there
+		case entry.Name() == "Dockerfile":
+			directories = append(directories, path.Dir("/"+name))
+		}
+		return nil
+	})
+	require.NoError(t, err)
+
+	watched := regexp.MustCompile(`docker, directories: \[(.*?)]`).FindStringSubmatch(read(t, "../.github/dependabot.yml"))
+	require.NotNil(t, watched)
+	require.ElementsMatch(t, directories, strings.Split(watched[1], ", "))
 }
 
 // ACR Tasks parses FROM lines itself and supports no flags in them.

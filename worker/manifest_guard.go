@@ -176,7 +176,7 @@ func (g *manifestGuard) settings(history manifest.Log) map[string]string {
 
 	switch {
 	case !g.cannotConfirm && !g.migrating:
-		return manifest.WithSetting(c.Manifest.Settings, manifest.ProcessingSetting, processingOf(c, g.store).String())
+		return manifest.WithProcessing(c.Manifest.Settings, processingOf(c, g.store))
 	case !g.migrating && followsWorker && len(c.Manifest.Settings) == 0:
 		return history.Last().Settings // or commands would conclude that the worker's variables were removed
 	}

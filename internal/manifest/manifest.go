@@ -24,7 +24,7 @@ type Generation struct {
 	Namespace string `json:"namespace,omitempty"`
 	Identity
 	// Settings, by variable name, are defaults for operator commands. They may change freely.
-	// One entry is no variable: [ProcessingSetting].
+	// Two entries are no variables: [ProcessingSetting] and [OriginSetting].
 	Settings     map[string]string `json:"settings,omitempty"`
 	Claims       bool              `json:"claims"`
 	InboxRecords bool              `json:"inboxRecords"`

@@ -21,6 +21,19 @@ import (
 // this entry. Their workers drop it when they start, which tells a command that it may be outdated.
 const ProcessingSetting = "processing"
 
+// OriginSetting is the entry of [Generation.Settings] that says where the worker had those values of
+// its [Processing] from that no variable has set. It is no member of that JSON, because the commands
+// of 7b9e69f5 stop at an unknown one. The workers of that release record no origin.
+const OriginSetting = "origin"
+
+// The values of [OriginSetting].
+const (
+	// FromDefaults is the origin of a program of package app.
+	FromDefaults = "defaults"
+	// FromConfig is the origin of a worker that was configured in code.
+	FromConfig = "config"
+)
+
 // InheritedSetting is never stored. In a command's pipeline, it holds the ProcessingSetting that the
 // command has inherited, which may be empty.
 const InheritedSetting = "inherited"
@@ -129,6 +142,14 @@ func WithSetting(settings map[string]string, name, value string) map[string]stri
 	return with
 }
 
+// WithProcessing returns a copy of a worker's settings with p and its origin, which is [FromConfig]
+// unless the settings name one.
+func WithProcessing(settings map[string]string, p Processing) map[string]string {
+	with := WithSetting(settings, ProcessingSetting, p.String())
+	with[OriginSetting] = cmp.Or(with[OriginSetting], FromConfig)
+	return with
+}
+
 // LastProcessing returns the newest generation of one source's history that has a
 // [ProcessingSetting], or the zero Generation.
 func (l Log) LastProcessing() Generation {
@@ -140,15 +161,19 @@ func (l Log) LastProcessing() Generation {
 	return Generation{}
 }
 
-// KeepProcessing returns settings with the [ProcessingSetting] of the history's last generation, if
-// they are otherwise the same as that one's.
+// KeepProcessing returns settings with the [ProcessingSetting] and [OriginSetting] of the history's
+// last generation, if they are otherwise the same as that one's.
 func (l Log) KeepProcessing(settings map[string]string) map[string]string {
 	if len(l) == 0 {
 		return settings
 	}
 
 	last := l.Last().Settings
-	if maps.Equal(last, WithSetting(settings, ProcessingSetting, last[ProcessingSetting])) {
+	variables := maps.Clone(last)
+	delete(variables, ProcessingSetting)
+	delete(variables, OriginSetting)
+
+	if maps.Equal(variables, settings) {
 		return last
 	}
 	return settings

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/driver"
@@ -137,6 +138,7 @@ func openSource(ctx context.Context, sys system, c config, t *telemetry) (*runni
 	s.newWorker = func() (*worker.Worker, error) {
 		wc := c.workerConfig(&own)
 		wc.Observer = s
+		wc.Manifest.Settings = manifest.WithSetting(wc.Manifest.Settings, manifest.OriginSetting, manifest.FromDefaults)
 		w, err := worker.New(wc, c.workerBroker(), store, env.handler)
 		if err == nil && env.Committer != nil {
 			env.Committer.ShareOutages(w)

@@ -121,14 +121,13 @@ func (c config) pipelineConfig() worker.Config {
 	return w
 }
 
-// warnOfInheritance says where the command may lack the worker's settings.
+// warnOfInheritance says where the command may lack the worker's settings, or has others.
 func (c config) warnOfInheritance(sys system) {
 	if c.Inheritance.Missing != "" {
 		fmt.Fprintln(sys.Stderr, "warning:", textfmt.Visible(c.Inheritance.Missing))
 	}
-	if c.Inheritance.Overridden {
-		fmt.Fprintf(sys.Stderr, "warning: a flag or variable gives this command other body or hash settings than the "+
-			"worker of %s has. Unset it to treat messages as the worker does.\n", c.history.Last().Source)
+	for _, difference := range c.Inheritance.Differences {
+		fmt.Fprintln(sys.Stderr, textfmt.Visible(difference))
 	}
 	if c.Inheritance.Outdated {
 		fmt.Fprintf(sys.Stderr, "warning: the body and hash settings are those that the worker of %s recorded at %s. "+

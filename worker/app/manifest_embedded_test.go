@@ -2,6 +2,7 @@ package app_test
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/orderworker/orderworker/internal/manifest"
 	"github.com/orderworker/orderworker/testenv"
 	"github.com/orderworker/orderworker/testenv/cosmosdb"
+	"github.com/orderworker/orderworker/testenv/servicebus"
 	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/admission"
 	"github.com/orderworker/orderworker/worker/app"
@@ -112,7 +114,11 @@ func TestEmbeddedWorker_CommandsApplyAMessageAlike(t *testing.T) {
 			sent:      `{"n":0,"a,b":1}`, again: `{"n":0,"a,b":2}`, want: `{"n":0,"a,b":1}`,
 		},
 		"defaults of the command": {
-			defaults: map[string]string{"WORKER_CLOUDEVENT_DATA": "true"}, sent: orderEvent, want: orderEvent,
+			defaults: map[string]string{"WORKER_CLOUDEVENT_DATA": "true"}, sent: orderEvent, want: orderBody,
+		},
+		"a setting against a default of the command": {
+			admission: admission.Config{CloudEventData: true},
+			defaults:  map[string]string{"WORKER_CLOUDEVENT_DATA": "false"}, sent: orderEvent, want: orderBody,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -176,7 +182,7 @@ func TestWorker_PassesItsSettingsOnThroughARequestWithoutThem(t *testing.T) {
 	require.Equal(t, orderBody, received)
 
 	_, _, stderr = d.Command(subscriber(), "", "deadletter", "list", "--cloudevent-data=false")
-	require.Contains(t, stderr, "other body or hash settings than the worker")
+	require.Contains(t, stderr, "uses WORKER_CLOUDEVENT_DATA=false, from a flag")
 }
 
 func TestProgramDefaults_ReachTheCommandsOfAnotherBuild(t *testing.T) {
@@ -192,6 +198,68 @@ func TestProgramDefaults_ReachTheCommandsOfAnotherBuild(t *testing.T) {
 	d.Run(recording(&received), "deadletter", "reprocess", "1", "--reason=test")
 
 	require.Equal(t, orderBody, received)
+}
+
+func TestProgramDefaults_CorrectTheWorkersButNotTheDeployment(t *testing.T) {
+	t.Parallel()
+	const variable = "WORKER_CLOUDEVENT_DATA"
+	bodies := map[string]string{"true": orderBody, "false": orderEvent}
+
+	for name, tt := range map[string]struct{ bad, deployed, corrected, want string }{
+		"an added default":                  {corrected: "true", want: "true"},
+		"a changed default":                 {bad: "true", corrected: "false", want: "false"},
+		"a deployment over the default":     {bad: "true", deployed: "false", corrected: "true", want: "false"},
+		"a deployment with the old default": {deployed: "false", corrected: "true", want: "false"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d, bad := newDeployment(t), rejecting()
+			if tt.bad != "" {
+				bad.Defaults = map[string]string{variable: tt.bad}
+			}
+
+			var flags []string
+			if tt.deployed != "" {
+				flags = []string{"--cloudevent-data=" + tt.deployed}
+			}
+
+			w := d.Work(bad, flags...)
+			d.Send("m1", orderEvent)
+			d.WaitUntilSettled(time.Minute)
+			w.Stop()
+
+			var received string
+			corrected := recording(&received)
+			corrected.Defaults = map[string]string{variable: tt.corrected}
+			code, stdout, stderr := d.Command(corrected, "", "deadletter", "reprocess", "1", "--reason=test")
+
+			require.Zero(t, code, stdout+stderr)
+			require.Equal(t, bodies[tt.want], received)
+			require.Contains(t, stderr, "this command uses "+variable+"="+tt.want)
+		})
+	}
+}
+
+func TestPlan_WaitsOnlyWhereTheWorkerHasSessions(t *testing.T) {
+	t.Parallel()
+
+	for sessions, remaining := range map[bool]int{false: 1, true: 3} {
+		env := apptest.Start(t, func(o *testenv.Options) {
+			o.Adjust = func(q *servicebus.Queue) { q.RequiresSession = sessions }
+		}, "SERVICEBUS_SESSIONS=")
+
+		w := env.Work(rejecting(), fmt.Sprint("--sessions=", sessions))
+		for i, body := range []string{"no JSON", orderBody, orderBody} {
+			sendInSession(env, "s", fmt.Sprint("m", i), body)
+			env.WaitUntilSettled(time.Minute)
+		}
+		w.Stop()
+
+		plan := filepath.Join(t.TempDir(), "plan.jsonl")
+		env.Run(subscriber(), "deadletter", "plan", "--action=reprocess", "--file", plan)
+		_, stdout, stderr := env.Command(subscriber(), "", "deadletter", "apply", plan, "--execute", "--reason=test")
+		require.Len(t, env.DeadLetters(), remaining, stdout+stderr)
+	}
 }
 
 func TestEmbeddedWorker_ChangesItsSettingsWithoutAMigration(t *testing.T) {

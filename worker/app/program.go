@@ -59,7 +59,9 @@ type Program struct {
 	// to them.
 	Destinations []string
 	// Defaults replaces the defaults of settings, by variable name. Variables and flags override
-	// it.
+	// it. In an operator command it replaces the defaults that the worker had, so a corrected build
+	// reprocesses with its corrections. To undo a default, give it the built-in value: for one that
+	// is deleted, a command still takes the worker's.
 	Defaults map[string]string
 
 	// Credential replaces DefaultAzureCredential for services that have no key configured.

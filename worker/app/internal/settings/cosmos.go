@@ -86,8 +86,8 @@ func (c *Cosmos) inboxSettings() []Setting {
 			Variable: "WORKER_READ_MARKERS",
 			Flag:     "read-markers",
 			Value:    flagvalue.Bool(&c.ReadMarkers),
-			Help: "also look for the markers of the first release, at one request per commit; empty follows " +
-				"WORKER_INBOX_RECORD",
+			Help: "also look for the markers that the upgrade steps describe, at one request per commit; empty " +
+				"follows WORKER_INBOX_RECORD",
 		},
 	}
 }

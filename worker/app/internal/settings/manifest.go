@@ -3,7 +3,6 @@ package settings
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -24,12 +23,12 @@ func (d *draft) inheritable() []Setting {
 		"WORKER_RETRY_DEFER", "WORKER_HANDLER_TIMEOUT")...)
 }
 
-// manifestConfig returns what the worker records: the inheritable settings that differ from their
-// defaults.
+// manifestConfig returns what the worker records: the inheritable settings that it was given. One
+// that equals its default counts too, because it will override the default of a later build.
 func (d *draft) manifestConfig() worker.ManifestConfig {
 	recorded := map[string]string{}
 	for _, s := range d.inheritable() {
-		if value := d.explicit[s.Variable]; value != "" && value != cmp.Or(s.in(d.program.Defaults), s.Default) {
+		if value := d.explicit[s.Variable]; value != "" {
 			recorded[cmp.Or(s.Former, s.Variable)] = value
 		}
 	}
@@ -42,72 +41,30 @@ func (d *draft) manifestConfig() worker.ManifestConfig {
 	}
 }
 
-// Inherit returns the values with one source's history applied to the settings that were not
-// given. A given setting that contradicts it is a [worker.ErrManifestMismatch].
+// Inherit returns the values with one source's history applied, in the order of [precedence]. A
+// setting that contradicts the source's identity is a [worker.ErrManifestMismatch].
 func (v Values) Inherit(history manifest.Log) (Values, error) {
-	d := v.from
-	d.store = d.store.Clone()
 	current := history.Last()
+	r, unreadable := recordOf(history)
 
 	var inheritance Inheritance
-	var unreadable error
-	p := processing{in: history.LastProcessing(), current: current, given: d.explicit}
-	text := p.in.Settings[manifest.ProcessingSetting]
-	if text != "" {
-		p.Processing, unreadable = manifest.ParseProcessing(text)
+	own := v.from
+	if _, given := own.explicit["WORKER_PARTITION"]; !given && strings.HasPrefix(current.Partition, functionPrefix) {
+		inheritance.Missing = own.inheritFunction(current, r.PartitionLevels)
 	}
-
-	recorded := map[string]string{}
-	for _, s := range d.inheritable() {
-		recorded[s.Variable] = s.in(current.Settings)
-	}
-
-	recorded["WORKER_KEY"] = current.Key
-	recorded["WORKER_PARTITION"] = current.Partition
-	recorded["WORKER_ENVELOPE"] = cmp.Or(current.Envelope, recorded["WORKER_ENVELOPE"])
-	if current.CloudEventData {
-		recorded["WORKER_CLOUDEVENT_DATA"] = "true"
-	}
-
-	if _, given := d.explicit["WORKER_PARTITION"]; !given && strings.HasPrefix(current.Partition, functionPrefix) {
-		delete(recorded, "WORKER_PARTITION")
-		inheritance.Missing = d.inheritFunction(current, p.PartitionLevels)
-	}
-
-	// The hash settings exclude each other, so giving one overrides all.
-	isHash := func(name string) bool { return strings.HasPrefix(name, "WORKER_HASH_") }
-	ownHash := slices.ContainsFunc(slices.Collect(maps.Keys(d.explicit)), isHash)
-
-	// List settings accumulate, so the program's defaults must make way for recorded ones.
-	if !ownHash && recorded["WORKER_HASH_IGNORE"]+recorded["WORKER_HASH_ONLY"] != "" {
-		d.worker.Admission.Ignore = nil
-		d.worker.Admission.Only = nil
-	}
-
-	for _, s := range d.table() {
-		if _, given := d.explicit[s.Variable]; given || recorded[s.Variable] == "" || ownHash && isHash(s.Variable) {
-			continue
-		}
-		if err := s.apply(recorded[s.Variable]); err != nil {
-			return Values{}, errUnusable(s.Variable, current, err)
-		}
-	}
-
-	switch {
-	case unreadable != nil:
+	if unreadable != nil {
 		inheritance.Missing = fmt.Sprintf("The worker of %s has recorded settings that this release does not know. "+
 			"Use the commands of %s, from the worker's release.", current.Source, current.Program)
-	case text != "":
-		without := manifest.AdmissionOf(d.worker.Admission)
-		if err := d.inheritProcessing(p); err != nil {
-			return Values{}, err
-		}
-
-		with := manifest.AdmissionOf(d.worker.Admission)
-		isCurrent := current.Settings[manifest.ProcessingSetting] != ""
-		inheritance.Outdated = !isCurrent && !with.Equal(without)
-		inheritance.Overridden = isCurrent && !with.Equal(p.Admission)
 	}
+
+	p := own.precedenceOver(r)
+	d, outdated, err := own.inherit(p)
+	if err != nil {
+		return Values{}, err
+	}
+
+	inheritance.Outdated = outdated
+	inheritance.Differences = p.differences(&own, d)
 
 	if _, given := d.explicit["WORKER_CONSUMER"]; !given {
 		d.worker.Admission.Consumer = current.Consumer
@@ -132,6 +89,62 @@ func (v Values) Inherit(history manifest.Log) (Values, error) {
 	inherited.Worker.Manifest.Source = current.Source
 	inherited.Inheritance = inheritance
 	return inherited, nil
+}
+
+// inherit returns a copy of d with the values that p takes from the manifest, and
+// [Inheritance.Outdated].
+func (d *draft) inherit(p precedence) (inherited *draft, outdated bool, err error) {
+	inherited = new(*d)
+	inherited.store = d.store.Clone()
+	if err := inherited.inheritVariables(p); err != nil {
+		return nil, false, err
+	}
+	if !p.found {
+		return inherited, false, nil
+	}
+
+	without := manifest.AdmissionOf(inherited.worker.Admission)
+	if err := inherited.inheritProcessing(p); err != nil {
+		return nil, false, err
+	}
+
+	with := manifest.AdmissionOf(inherited.worker.Admission)
+	isCurrent := p.current.Settings[manifest.ProcessingSetting] != ""
+	return inherited, !isCurrent && !with.Equal(without), nil
+}
+
+// inheritVariables applies the source's identity and the variables of its deployment.
+func (d *draft) inheritVariables(p precedence) error {
+	current := p.current
+	recorded := map[string]string{"WORKER_KEY": current.Key}
+	for _, s := range d.inheritable() {
+		recorded[s.Variable] = s.in(current.Settings)
+	}
+
+	recorded["WORKER_ENVELOPE"] = cmp.Or(current.Envelope, recorded["WORKER_ENVELOPE"])
+	if current.CloudEventData {
+		recorded["WORKER_CLOUDEVENT_DATA"] = "true"
+	}
+	if !strings.HasPrefix(current.Partition, functionPrefix) {
+		recorded["WORKER_PARTITION"] = current.Partition
+	}
+
+	// List settings accumulate, so the program's defaults must make way for recorded ones.
+	if !p.isGiven("WORKER_HASH_IGNORE") && recorded["WORKER_HASH_IGNORE"]+recorded["WORKER_HASH_ONLY"] != "" {
+		d.worker.Admission.Ignore = nil
+		d.worker.Admission.Only = nil
+	}
+
+	for _, s := range d.table() {
+		if p.isGiven(s.Variable) || recorded[s.Variable] == "" {
+			continue
+		}
+		if err := s.apply(recorded[s.Variable]); err != nil {
+			return errUnusable(s.Variable, current, err)
+		}
+	}
+
+	return nil
 }
 
 func errUnusable(variable string, g manifest.Generation, err error) error {

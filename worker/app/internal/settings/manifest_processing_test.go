@@ -102,7 +102,7 @@ func TestInherit_ReportsGivenSettingsOnlyIfTheyDiffer(t *testing.T) {
 	} {
 		operator := operatorWith(t, given)
 		v := inherit(t, operator, generationOf(operator, &p, nil))
-		require.Equal(t, Inheritance{Overridden: want}, v.Inheritance, given)
+		require.Equal(t, want, len(v.Inheritance.Differences) > 0, given)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestInherit_TakesTheMoreCarefulClaimPolicy(t *testing.T) {
 		{manifest.Processing{AtMostOnce: true}, worker.Intervene, safest},
 	} {
 		claim := worker.ClaimConfig{OnExpired: tt.own}
-		processing{Processing: tt.recorded}.applyClaim(&claim)
+		record{Processing: tt.recorded}.applyClaim(&claim)
 		require.Equal(t, tt.want, claim.OnExpired, "%+v", tt)
 	}
 }

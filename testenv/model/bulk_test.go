@@ -2,7 +2,6 @@ package model_test
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/stretchr/testify/require"
 
@@ -109,8 +108,8 @@ func (o operator) checkBulkWait(item *bulkItem, all map[int64]*bulkItem) {
 func (o operator) checkBulkOrder(earlier, later *bulkItem, began int) {
 	sameSession := earlier.session != "" && earlier.session == later.session
 	samePartition := o.reviewer.Settings().Partitioned() && earlier.attempt.partition == later.attempt.partition
-	ignored := strings.HasPrefix(earlier.outcome.Detail, "The handler ignores this message")
-	leftUnapplied := earlier.outcome.Verdict == review.NeverApplied && !earlier.outcome.Result.Removed() && !ignored
+	out := earlier.outcome
+	leftUnapplied := out.Verdict == review.NeverApplied && !out.Result.Removed() && !out.Ignored
 
 	answered := false
 	for _, e := range o.history.Events()[began:] {
@@ -119,7 +118,7 @@ func (o operator) checkBulkOrder(earlier, later *bulkItem, began int) {
 			continue
 		}
 
-		if (sameSession || samePartition) && !answered || sameSession && leftUnapplied {
+		if ((sameSession || samePartition) && !answered) || (sameSession && leftUnapplied) {
 			o.t.Errorf("seed %d: a bulk action runs %v ahead of %v", o.seed, later.attempt, earlier.attempt)
 			return
 		}

@@ -251,6 +251,7 @@ func (a *attempt) reprocess(ctx context.Context, m *queue.Message) bool {
 	case result.Committed():
 		return a.setResult(journal.Applied, unsent)
 	case result.Cause == worker.CauseIgnored:
+		a.out.Ignored = true
 		a.out.passable = true
 		return a.setResult(journal.Rejected,
 			"The handler ignores this message ("+result.Reason+"), so there is nothing to store. Discard it.")

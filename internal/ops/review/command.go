@@ -107,6 +107,8 @@ type Outcome struct {
 	State State `json:"-"`
 	// RetryAfter is the delay that the store requested.
 	RetryAfter time.Duration `json:"-"`
+	// Ignored is true if Result is [journal.Rejected] only because the handler ignores the message.
+	Ignored bool `json:"-"`
 
 	// passable is true if the dead letter may remain, but has nothing left to apply.
 	passable bool

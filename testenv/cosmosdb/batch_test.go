@@ -258,6 +258,23 @@ func TestBatch_RecordsOneEvent(t *testing.T) {
 	require.NotEmpty(t, seen[1].Activity)
 }
 
+func TestBatch_HistoryTellsFailedWriteFromFailedRead(t *testing.T) {
+	b := newFixture(t, setup{spec: byPK})
+	rolledBack := func(fill func(*azcosmos.TransactionalBatch)) bool {
+		_, err := b.batch(t, fill)
+		require.NoError(t, err)
+
+		events := b.history.Events()
+		return events[len(events)-1].RolledBack
+	}
+	read := func(x *azcosmos.TransactionalBatch) { x.ReadItem("order", nil) }
+	create := func(x *azcosmos.TransactionalBatch) { x.CreateItem(doc("order"), nil) }
+
+	require.False(t, rolledBack(read), "read of an absent document")
+	require.False(t, rolledBack(create), "first create")
+	require.True(t, rolledBack(create), "second create")
+}
+
 func TestBatch_ConditionalReadDoesNotAbort(t *testing.T) {
 	b := seeded(t, byPK, `{"id":"read","pk":"a"}`)
 

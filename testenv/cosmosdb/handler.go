@@ -145,6 +145,7 @@ func (a *Account) record(req *request, activity string, r reply, writes []histor
 			(len(writes) > 0 || r.status != http.StatusMultiStatus && !isReadOnlyBatch(req)),
 	}
 	if req.op == history.ExecuteBatch {
+		e.RolledBack = r.status == http.StatusMultiStatus && !e.Effect && !isReadOnlyBatch(req)
 		for _, w := range writes {
 			if w.Created {
 				e.Documents = append(e.Documents, w.ID)

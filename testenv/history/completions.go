@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 )
@@ -11,7 +10,6 @@ type completion struct {
 	message      *message
 	from, until  int // positions of the lock and of the completion
 	lock, settle Event
-	proven       bool
 }
 
 func completionsAreProven(v *view, expect Expect) (checked int, violations []Violation) {
@@ -38,17 +36,12 @@ func completionsAreProven(v *view, expect Expect) (checked int, violations []Vio
 	}
 
 	for _, id := range order {
-		match(byDocument[id], proofs(v.documents[id]), func(*completion, int) bool { return true })
-		carrier := expect.Carrier(byDocument[id][0].message.key)
-		match(byDocument[id], carried(v, id, carrier),
-			func(c *completion, at int) bool { return missed(v.documents[id], c.from, at) })
-		for _, c := range byDocument[id] {
-			if !c.proven {
-				violations = append(violations, Violation{
-					What:   c.message.describe() + " was completed without writing or reading document " + id,
-					Events: []Event{c.lock, c.settle},
-				})
-			}
+		evidence := evidenceOf(v, id, expect.Carrier(byDocument[id][0].message.key))
+		for _, c := range evidence.unproven(byDocument[id]) {
+			violations = append(violations, Violation{
+				What:   c.message.describe() + " was completed without writing or reading document " + id,
+				Events: []Event{c.lock, c.settle},
+			})
 		}
 	}
 
@@ -84,54 +77,8 @@ func completions(m *message) []*completion {
 	return found
 }
 
-// proofs returns the positions of a document's successful writes and reads. Each proves the
-// commit to one delivery.
-func proofs(events []Event) []int {
-	var found []int
-	for _, e := range events {
-		if touches(e) && e.Note != Seeded {
-			found = append(found, e.Seq)
-		}
-	}
-	return found
-}
-
-// carried returns the positions of reads of carrier, if it was created together with id.
-func carried(v *view, id, carrier string) (found []int) {
-	together := false
-	for _, e := range v.documents[carrier] {
-		together = together || slices.Contains(created(e), id)
-		if together && read(e) {
-			found = append(found, e.Seq)
-		}
-	}
-	return found
-}
-
-// missed reports whether a read between two positions failed to return the document. A read that
-// must reach the primary is a batch, which fails with a status of 207.
-func missed(events []Event, from, until int) bool {
-	return slices.ContainsFunc(events, func(e Event) bool {
-		failed := e.Op == ReadDocument && !read(e) || e.Op == ExecuteBatch && e.Status == http.StatusMultiStatus
-		return failed && from <= e.Seq && e.Seq < until
-	})
-}
-
 // read reports whether an event returned a document, by a point read or as the first operation of a
 // read-only batch. A note marks a response that a fault injected.
 func read(e Event) bool {
 	return e.Status == http.StatusOK && e.Note == "" && (e.Op == ReadDocument || e.Op == ExecuteBatch && !e.Effect)
-}
-
-// match assigns each proof to the earliest completion that held its lock then and that fits.
-func match(completions []*completion, proofs []int, fits func(c *completion, at int) bool) {
-	slices.SortStableFunc(completions, func(a, b *completion) int { return cmp.Compare(a.until, b.until) })
-	for _, at := range proofs {
-		for _, c := range completions {
-			if !c.proven && c.from <= at && at <= c.until && fits(c, at) {
-				c.proven = true
-				break
-			}
-		}
-	}
 }

@@ -38,6 +38,8 @@ type Event struct {
 	Substatus int `json:"substatus,omitempty"`
 	// Effect is true if the operation changed state.
 	Effect bool `json:"effect"`
+	// RolledBack is true if a batch with writes had no effect, because one of its operations failed.
+	RolledBack bool `json:"rolledBack,omitempty"`
 	// Error is the AMQP condition or error message of a rejected request.
 	Error string `json:"error,omitempty"`
 	// Documents are the IDs that a batch created, in order.

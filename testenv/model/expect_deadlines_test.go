@@ -26,7 +26,7 @@ func (c *checker) healthy(t trace) bool {
 
 // calm returns when the last fault and the last call that occupies a slot have ended.
 func (c *checker) calm() time.Duration {
-	calm := max(recoveryTime, c.incidentsEnd, c.crashesEnd())
+	calm := max(c.scenario.faultsEnd(), c.incidentsEnd, c.crashesEnd())
 	for _, m := range c.arrivals {
 		if m.failure() == dependencyHangs || m.failure() == callHangs {
 			calm = max(calm, m.failure().end()+hangTimeout)

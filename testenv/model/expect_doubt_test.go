@@ -39,7 +39,7 @@ func (c *checker) checkDoubt() {
 
 // disturbed reports whether anything but a store outage may have hidden the result of a call.
 func (c *checker) disturbed(t trace) bool {
-	if t.at < recoveryTime && (c.scenario.randomStoreFaults() || c.scenario.brokerFaults) {
+	if t.at < c.scenario.faultsEnd() && (c.scenario.randomStoreFaults() || c.scenario.brokerFaults) {
 		return true
 	}
 

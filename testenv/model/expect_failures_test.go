@@ -15,6 +15,7 @@ func (c *checker) checkFailures() {
 		case t.outcome == failed:
 			c.checkFailedRequest(t)
 		case slices.ContainsFunc(c.statesOf(t), func(s state) bool { return c.failsOn(s, t) }):
+		case c.keptForOutbox(t):
 		case len(t.commits) > 0:
 			c.misses.add("dead-lettered although committed", "%v: %s", t.message, t.outcome)
 		case !c.hadToFail(t):
@@ -35,6 +36,35 @@ func (c *checker) checkFailedRequest(t trace) {
 	}
 }
 
+// keptForOutbox reports whether an operator's action had to keep the dead letter of a committed
+// message, because a fault left its outbox pending. Either the session could otherwise overtake the
+// outbox, or sending was all that the action had to do.
+func (c *checker) keptForOutbox(t trace) bool {
+	mustSend := c.sessions || len(t.commits) == 0
+	duringFaults := c.scenario.faulty() && t.at < c.calm()
+
+	return t.outcome == kept && mustSend && duringFaults && c.outboxPending(t)
+}
+
+// outboxPending reports whether a message's key had an unsent outbox when it was settled.
+func (c *checker) outboxPending(t trace) bool {
+	unsent := map[string]bool{}     // by attempt
+	attempts := map[string]string{} // by the partition and ID of their outbox
+	for _, e := range c.events[:t.settledBy] {
+		for _, w := range e.Writes {
+			s := decode(w)
+			if s.Type == "outbox" {
+				attempts[e.Partition+w.ID] = s.Request.Attempt
+			}
+			if attempt, isOutbox := attempts[e.Partition+w.ID]; isOutbox { // a delete has no type
+				unsent[attempt] = s.Outbox.Unsent
+			}
+		}
+	}
+
+	return slices.ContainsFunc(c.versionsOf(t, 0), func(v version) bool { return unsent[v.Request.Attempt] })
+}
+
 // failsOn reports whether a message fails as observed in a state of the model.
 func (c *checker) failsOn(s state, t trace) bool {
 	want := s.process(c.routes[t.route], t.message)
@@ -42,7 +72,7 @@ func (c *checker) failsOn(s state, t trace) bool {
 	duplicate := seen && committed == t.content
 
 	switch t.outcome {
-	case unapplied: // also if the handler ignores it, which leaves the decision to the operator
+	case kept: // also if the handler ignores it, which leaves the decision to the operator
 		return !want.commits && !duplicate || want.refusable || c.orderTaken(s, t)
 	case invalidEffects:
 		return want.refusable
@@ -70,7 +100,7 @@ func (c *checker) hadToFail(t trace) bool {
 		return c.needsOperator(t)
 	case failed:
 		return c.needsOperator(t) || c.skippedStep(t) || c.besideCopy(t)
-	case unapplied:
+	case kept:
 		return c.needsOperator(t) || c.skippedStep(t) || c.besideCopy(t) || c.uneditable(t)
 	}
 

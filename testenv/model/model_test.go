@@ -35,7 +35,7 @@ const (
 
 	discarded outcome = "discarded" // by the broker, when its time to live ended
 	failed    outcome = "failed"    // a request's client cannot tell whether it is committed
-	unapplied outcome = "unapplied" // an operator's action left the dead letter in its queue
+	kept      outcome = "kept"      // an operator's action left the dead letter in its queue, committed or not
 	waited    outcome = "waiting"   // a bulk action left it behind an earlier message of its session
 )
 

@@ -28,7 +28,8 @@ const (
 	opStall        = "handler.stall"
 	opSkip         = "handler.skip"      // it leaves out a step without asking for its result
 	opReadStep     = "handler.read-step" // Note is the result, or zero if the call was not made
-	opUseKey       = "handler.key"       // Note is the idempotency key of a call
+	opStepFailed   = "handler.step-failed"
+	opUseKey       = "handler.key" // Note is the idempotency key of a call
 	opCall         = "handler.call"
 	opCallInDoubt  = "handler.call-in-doubt" // the handler was told that an earlier attempt may have called
 	opCallReturned = "handler.returned"

@@ -206,7 +206,7 @@ func (o operator) apply(m *message, attempt func() journal.Result) {
 
 // answer records the result of an attempt that began at a position in the history.
 func (o operator) answer(m *message, began int, result journal.Result) {
-	answer := unapplied
+	answer := kept
 	switch {
 	case result.Removed():
 		answer = completed

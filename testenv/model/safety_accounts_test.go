@@ -44,17 +44,18 @@ func (o *oracle) committedInDoubt(t trace, step string, position int) (pending b
 }
 
 // acknowledged reports whether a run that has ended before a position has read the result of a call,
-// and has rejected without effects.
+// and has rejected without effects and without a failed step. Either could have been the refund.
 func (o *oracle) acknowledged(call history.Event, position int) bool {
 	t := o.traces[call.Sequence-1]
 	reads := func(e history.Event) bool {
 		standsFor := e.Key == call.Key || o.routes[t.route].companion == nested && call.Key == reserve
 		return e.Op == opReadStep && e.Seq > call.Seq && standsFor
 	}
+	undone := func(e history.Event) bool { return e.Op == opDropsEffects || e.Op == opStepFailed }
 
 	return slices.ContainsFunc(o.runsOf(t, position), func(run []history.Event) bool {
-		drops := slices.ContainsFunc(run, func(e history.Event) bool { return e.Op == opDropsEffects })
-		return run[len(run)-1].Note == string(reject) && !drops && slices.ContainsFunc(run, reads)
+		rejects := run[len(run)-1].Note == string(reject)
+		return rejects && slices.ContainsFunc(run, reads) && !slices.ContainsFunc(run, undone)
 	})
 }
 

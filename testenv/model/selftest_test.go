@@ -129,6 +129,123 @@ func TestOracle_RejectsACallThatIsNotListed(t *testing.T) {
 	require.Contains(t, verdict{violations: check(s, o).violations}.String(), "call unaccounted for")
 }
 
+func TestOracle_RunWithFailedStepAcknowledgesNothing(t *testing.T) {
+	t.Parallel()
+
+	// The handler reads the result of its call, and rejects.
+	rejectedAfter := func(c companion) (*scenario, observation) {
+		s := oneCharge()
+		s.requests = true
+		s.routes = []route{{call: onceFirst, companion: c, rules: []rule{{always, action{verb: reject}}}}}
+		s.messages[0].via = viaHTTP
+		s.messages[0].Amount = 2
+
+		return s, observed(t, s)
+	}
+
+	s, o := rejectedAfter(fallback)
+	require.Empty(t, check(s, o).String())
+	clear(o.surveys[0].Listed)
+	require.Contains(t, check(s, o).String(), "violation: call unaccounted for")
+
+	s, o = rejectedAfter(noCompanion)
+	require.Empty(t, check(s, o).String())
+	o.surveys[0].Listed[o.arrivals[0].identity()] = true
+	require.Contains(t, check(s, o).String(), "acknowledged call listed")
+}
+
+// throttled returns a scenario whose throughput is limited until backlogRelayed.
+func throttled(s scenario) *scenario {
+	s.throughput = 20
+	s.outbox = true
+	s.brokerFaults = true
+
+	return &s
+}
+
+func TestChecker_DeadlineBeginsWhenThrottlingEnds(t *testing.T) {
+	t.Parallel()
+
+	o := observed(t, oneCharge())
+	completedAt := func(s *scenario, at time.Duration) string {
+		o.events[firstOp(t, o.events, history.Complete)].At = o.start.Add(at)
+		return check(s, o).String()
+	}
+
+	s := throttled(*oneCharge())
+	require.Empty(t, completedAt(s, backlogRelayed+recoveryBound))
+	require.Contains(t, completedAt(s, backlogRelayed+recoveryBound+2*time.Minute), "held up")
+
+	s.throughput = 0
+	require.Contains(t, completedAt(s, backlogRelayed+recoveryBound), "held up")
+}
+
+func TestWorld_OperatorWaitsUntilThrottlingEnds(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, throttled(*oneCharge()))
+		defer w.close()
+
+		w.awaitCalm()
+		require.Greater(t, w.elapsed(), backlogRelayed)
+	})
+}
+
+// reprocessed returns the history of a session's dead letter that sends a message when it is
+// reprocessed, after an incident has begun.
+func reprocessed(t *testing.T, during incident) (s *scenario, o observation) {
+	s = oneCharge()
+	s.claims = false
+	s.sessions = true
+	s.outbox = true
+	s.storeFaults = true
+	s.outagesOnly = true
+	s.routes = []route{{rules: []rule{{always, action{verb: commit, create: true, send: true}}}}}
+	s.messages[0].session = "s"
+	s.messages[0].Failure = poisonError
+
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, s)
+		defer w.close()
+
+		w.startFleet()
+		w.send(s.messages[0])
+		w.settle()
+
+		w.cause(during)
+		w.operate(func(o operator) { o.reprocess(o.snapshots(deadLetters)[0]) })
+		w.settle()
+		o = w.observe()
+	})
+
+	return s, o
+}
+
+func TestChecker_SessionKeepsDeadLetterWhileOutboxIsPending(t *testing.T) {
+	t.Parallel()
+
+	const miss = "dead-lettered although committed"
+
+	s, o := reprocessed(t, incident{kind: destinationOutage, length: time.Minute})
+	require.EqualValues(t, kept, o.events[firstOp(t, o.events, opAnswer)].Note)
+	require.Empty(t, check(s, o).String())
+
+	plain := *s
+	plain.sessions = false
+	require.Contains(t, check(&plain, o).String(), miss, "without sessions")
+
+	o.incidentsEnd = 0
+	require.Contains(t, check(s, o).String(), miss, "after the faults")
+
+	s, o = reprocessed(t, incident{kind: storeOutage, length: time.Second})
+	require.Empty(t, check(s, o).String())
+
+	o.incidentsEnd += time.Minute
+	o.events[firstOp(t, o.events, opAnswer)].Note = string(kept)
+	require.Contains(t, check(s, o).String(), miss, "with the outbox sent")
+}
+
 func TestVerdict_MissFailsOnlyFixedSeeds(t *testing.T) {
 	t.Parallel()
 

@@ -168,7 +168,7 @@ func (u *run) ownFailure(err error) error {
 	return err
 }
 
-// opDropsEffects is a run that rejects after a failed refund, or returns effects with its rejection.
+// opDropsEffects is a run that returns effects with its rejection.
 const opDropsEffects = "handler.drop"
 
 // besideRejection returns the effects of a run that rejects. Some runs first read the steps that they
@@ -186,8 +186,8 @@ func (u *run) besideRejection(ctx context.Context) worker.Effects {
 		}
 	}
 	if u.arrival.Amount%5 == 0 {
-		u.replica.log(opDropsEffects, u.arrival, "", "")
 		_, _ = worker.Once(ctx, u.m, "refund", func(context.Context) (int64, error) { return 0, u.refusal() })
+		u.replica.log(opStepFailed, u.arrival, "refund", "")
 	}
 	if u.arrival.Amount%3 != 0 {
 		return worker.Effects{}
@@ -249,7 +249,12 @@ func (u *run) step(ctx context.Context, name string, f stepFunc) (int64, error) 
 		once = limited(once)
 	}
 
-	return once(ctx)
+	result, err := once(ctx)
+	if err != nil {
+		u.replica.log(opStepFailed, u.arrival, name, "")
+	}
+
+	return result, err
 }
 
 func limited(f stepFunc) stepFunc {

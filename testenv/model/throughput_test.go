@@ -24,13 +24,18 @@ func (d dice) applyThroughput(s *scenario) {
 // send their outboxes within the limit.
 func (f features) throttlesRelay() bool { return f.throughput > 0 && f.outbox && f.brokerFaults }
 
-// limitThroughput applies the limit for as long as there are faults, or a backlog to relay.
+// faultsEnd returns when the random faults and the limit have ended. The limit lasts for as long as
+// there are random faults, or a backlog to relay.
+func (f features) faultsEnd() time.Duration {
+	if f.throttlesRelay() {
+		return backlogRelayed
+	}
+
+	return recoveryTime
+}
+
 func (w *world) limitThroughput() (ends *time.Timer) {
 	require.NoError(w.t, w.account.LimitThroughput(w.throughput))
 
-	length := recoveryTime
-	if w.throttlesRelay() {
-		length = backlogRelayed
-	}
-	return time.AfterFunc(length, func() { _ = w.account.LimitThroughput(0) })
+	return time.AfterFunc(w.faultsEnd(), func() { _ = w.account.LimitThroughput(0) })
 }

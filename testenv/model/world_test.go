@@ -136,8 +136,7 @@ func (w *world) run() {
 	defer w.close()
 	defer func() { w.observed = w.observe() }()
 
-	faultsEnd := time.AfterFunc(recoveryTime, w.plan.Clear)
-	defer faultsEnd.Stop()
+	defer time.AfterFunc(recoveryTime, w.plan.Clear).Stop()
 	defer w.limitThroughput().Stop()
 
 	w.startFleet()
@@ -210,7 +209,7 @@ func (w *world) settle() {
 // awaitCalm waits until the faults have ended.
 func (w *world) awaitCalm() {
 	if w.faulty() {
-		time.Sleep(max(recoveryTime, w.lastIncident()) + burstEvery - w.elapsed())
+		time.Sleep(max(w.faultsEnd(), w.lastIncident()) + burstEvery - w.elapsed())
 	}
 }
 

@@ -211,7 +211,7 @@ func (p lookupPage) title() string {
 	for _, r := range p.Results {
 		message = cmp.Or(message, r.Readable)
 	}
-	if p.Listed != nil && p.Listed.Document == nil {
+	if p.Listed != nil && !p.Listed.ViaDocument {
 		partition = p.Listed.Value
 	}
 

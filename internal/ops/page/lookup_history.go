@@ -126,7 +126,7 @@ func (s *sourcePages) entryView(e timeline.Entry) entryView {
 // Folded reports whether the rows are hidden at first. Below one order, the green payment of
 // another would be taken for its own. Rows that need attention are never hidden.
 func (v *partitionView) Folded() bool {
-	return v.Document != nil && v.Document.Content != nil && len(v.Gaps) == 0 && v.Outage == nil &&
+	return v.ViaDocument && v.Document.Content != nil && len(v.Gaps) == 0 && v.Outage == nil &&
 		timeline.Finished(nil, &v.History)
 }
 

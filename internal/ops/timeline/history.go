@@ -20,9 +20,13 @@ type History struct {
 	// Listing is that of the selected source, or else of the first that has partitions.
 	Listing
 
-	// Document is set if the partition was found through one. Entries concern its neighbours too.
+	// Document is the one that is named after the partition, unless ViaDocument is true.
 	Document *Document `json:"document,omitempty"`
-	// Entries are ordered by time, with a cause before its effects.
+	// ViaDocument is true if the partition was found through Document. Entries then concern its
+	// neighbours too.
+	ViaDocument bool `json:"-"`
+	// Entries are ordered by time, with a cause before its effects, and an uncommitted message in its
+	// turn among those of its session.
 	Entries []Entry `json:"entries"`
 	// Gaps describe the places that were not searched completely.
 	Gaps []string `json:"incomplete,omitempty"`
@@ -108,6 +112,7 @@ type Entry struct {
 	// Done is true for a plain commit if nothing with its key, and none of its follow-ups, is unfinished.
 	Done bool `json:"-"`
 
+	arrival arrival
 	// cause is the document ID of the record that sent it.
 	cause string
 	// record is nil unless the entry stands for one.
@@ -146,10 +151,11 @@ func (f *Follower) History(ctx context.Context, sourceName string, q worker.Reco
 		}
 	}
 	g.addFollowUps(ctx)
+	g.addDocument(ctx)
 
 	h := g.history
 	h.Listing = h.Listings[g.listed[0].Name]
-	h.Entries = causesFirst(h.Entries)
+	h.Entries = ordered(h.Entries)
 	markDone(h.Entries)
 	if q.NewestFirst {
 		slices.Reverse(h.Entries)
@@ -289,6 +295,7 @@ func (g *gathering) addRecord(s *FlowSource, partition string, r worker.Record) 
 		DocumentID: r.DocumentID,
 		Partition:  partition,
 		Claim:      event.Claim != nil,
+		arrival:    arrival{r.SessionID, r.EnqueuedAt, r.SequenceNumber},
 		cause:      cause.DocumentID,
 		record:     &r,
 	})
@@ -387,6 +394,11 @@ func (g *gathering) addScan(ctx context.Context, s *FlowSource) {
 		e.State = event.Shown().Stage
 		e.Detail = event.Detail
 		e.DeadLetter = event.DeadLetter
+
+		// A scheduled message has yet to get its place, and a forwarded one has lost it.
+		if m.ScheduledAt.IsZero() && !s.Settings.Forwarded {
+			e.arrival = arrival{m.Session, m.EnqueuedAt, m.Sequence}
+		}
 		g.addMessage(s, e)
 	}
 	for i, event := range s.deadEvents(ctx, chosen.dead) {

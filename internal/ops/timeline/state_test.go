@@ -354,6 +354,7 @@ func TestTrace_FindsEscapedTextInDeadLetters(t *testing.T) {
 func TestHistory_ExplainsADeadLetterThatTheScanHadNoRoomFor(t *testing.T) {
 	t.Parallel()
 	s := &story{t: t, verdicts: map[int64]string{1: "rejected"}}
+	s.Mem = storetest.NewMem()
 	enqueue(&s.queues.dead, flowMessage("large"), 0).Encoded = make([]byte, timeline.MaxKeptBytes+1)
 
 	unplaced := flowMessage("unplaced")

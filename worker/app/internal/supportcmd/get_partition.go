@@ -49,7 +49,7 @@ func (s *Source) getPartition(ctx context.Context, console cli.Console, f getFla
 	switch {
 	case h.Outage != nil && len(h.Entries) == 0:
 		return h.Outage
-	case status != nil && len(h.Entries) == 0:
+	case status != nil && len(h.Entries) == 0 && h.Document == nil:
 		writeGaps(console.Stderr, h.Gaps, h.Truncated)
 	case f.output == "json":
 		err = cli.WriteJSON(console.Stdout, map[string]any{"listing": h})
@@ -104,7 +104,7 @@ func (s *Source) writeListing(out io.Writer, h timeline.History, q worker.Record
 	cli.WriteFields(out, [][2]string{{"document", d.ID}, {"partition", h.Value}, {"content now", d.Text()}})
 	fmt.Fprintln(out)
 
-	if h.Document != nil {
+	if h.ViaDocument {
 		fmt.Fprintf(out, "All messages of %s follow. They may concern other documents than %s.\n\n",
 			textfmt.Visible(h.Value), textfmt.Visible(d.ID))
 	}

@@ -120,6 +120,10 @@ func (l layout) compose(c worker.Commit, state string, now time.Time) (plan, err
 		p.operations = append(p.operations, l.createRecord(c, state, now))
 		p.records = 1
 	}
+	if l.embedsOutcome(c) {
+		p.operations = append(p.operations, l.createOutcomeRecord(c, now))
+		p.records = 1
+	}
 
 	for i, d := range c.Documents {
 		exact, err := storable.CheckContent(d)
@@ -266,7 +270,7 @@ func (l layout) checkCommit(c worker.Commit) error {
 
 	onlyCreates := len(c.Documents) > 0 && len(c.Changes) == 0 && len(c.Outcome) == 0 && c.Version == nil
 	needsSeparateRecord := !onlyCreates || c.Claim != nil || c.PartitionKey() != c.DocumentID
-	if needsSeparateRecord && !c.WithoutRecord && !l.inboxRecords {
+	if needsSeparateRecord && !c.WithoutRecord && !l.inboxRecords && !l.embedsOutcome(c) {
 		return l.noRecordError(c)
 	}
 

@@ -26,9 +26,32 @@ func (cc *commitCall) impliesRecord() bool {
 	return c.ImpliedRecord && c.ReusableKey && !cc.conn.layout.inboxRecords && c.PartitionKey() == c.DocumentID
 }
 
-// embedsRecord reports whether the commit's only record is in its first document.
+// embedsRecord reports whether the commit's only record is under the key's id.
 func (cc *commitCall) embedsRecord() bool {
-	return !cc.conn.layout.inboxRecords && !cc.commit.ImpliedRecord && len(cc.commit.Documents) > 0
+	c, l := cc.commit, cc.conn.layout
+	inDocument := !l.inboxRecords && !c.ImpliedRecord && len(c.Documents) > 0
+	return inDocument || l.embedsOutcome(c)
+}
+
+// embedsOutcome reports whether c is an outcome alone whose record takes the place of a first
+// document. There it collides with a create of the same key, which a separate record would not.
+func (l layout) embedsOutcome(c worker.Commit) bool {
+	alone := len(c.Outcome) > 0 && len(c.Documents)+len(c.Changes)+len(c.Messages) == 0
+	separate := l.inboxRecords || c.ImpliedRecord || c.Claim != nil || c.PartitionKey() != c.DocumentID
+	if !alone || separate {
+		return false
+	}
+
+	// Unless the program declares documents, the id may be meant for another service's document.
+	_, read := findRead(c.Reads, c.DocumentID)
+	return l.typesKnown || (!read && !l.byID())
+}
+
+// createOutcomeRecord plans the record of [layout.embedsOutcome]. It expires as a document would.
+func (l layout) createOutcomeRecord(c worker.Commit, now time.Time) planned {
+	request := requestOf(c, "", now)
+	request.addRecord(c, "")
+	return l.create(c, worker.Document{Type: storable.TypeInboxRecord, TTL: l.defaultLifetime()}, request, nil)
 }
 
 // findOtherRecord returns the key's embedded record for a change, or its implied record for a

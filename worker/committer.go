@@ -227,7 +227,6 @@ func (r Request) handlerFor(h Handler) Handler {
 	recorded := Wrap(h, HandlerFunc(func(ctx context.Context, m Message) (Effects, error) {
 		effects, err := h.Handle(ctx, m)
 		effects.withoutRecord = false
-		effects.resolved = effects.resolved || len(effects.Outcome) > 0 // an outcome alone is worth recording
 		return effects, err
 	}))
 

@@ -27,7 +27,9 @@ type Effects struct {
 	// record.
 	Messages []Outgoing
 	// Outcome is a JSON value of at most [MaxOutcome] bytes, kept in the inbox record for operators
-	// and other programs.
+	// and other programs. An outcome alone is committed too, so unlike [Ignore] it takes the key, and
+	// a repeat is a duplicate. A container that is partitioned on /id has room for that only if the
+	// program declares its document types, and the partition is the key.
 	Outcome []byte
 
 	ignored       string

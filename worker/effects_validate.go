@@ -18,10 +18,10 @@ import (
 
 // The errors for empty effects, in a store of documents and in a [TxStore].
 var (
-	errNoEffect = errors.New("no effect and no error. Return at least one document, change or message, Ignore the " +
-		"message, or Reject it with a non-nil error")
-	errNoTxEffect = errors.New("no effect and no error. Run a statement in the transaction, return a message, Ignore " +
-		"the message, or Reject it with a non-nil error")
+	errNoEffect = errors.New("no effect and no error. Return at least one document, change or message, or an " +
+		"Outcome. Otherwise Ignore the message, or Reject it with a non-nil error")
+	errNoTxEffect = errors.New("no effect and no error. Run a statement in the transaction, return a message or an " +
+		"Outcome, Ignore the message, or Reject it with a non-nil error")
 )
 
 // checkEffects validates effects against the rules common to all stores. The error completes the
@@ -32,7 +32,7 @@ func checkEffects(e Effects) error {
 		return errors.New("an Ignore together with other effects. Return one or the other")
 	case e.ignored != "":
 		return nil
-	case len(e.Documents) == 0 && len(e.Changes) == 0 && len(e.Messages) == 0 && !e.resolved:
+	case e.empty() && !e.resolved:
 		return errNoEffect
 	case e.withoutRecord && len(e.Messages) > 0:
 		return errors.New("messages WithoutRecord. A redelivery would send them again: remove WithoutRecord")

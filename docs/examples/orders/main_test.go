@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -23,14 +24,15 @@ const (
 func TestHandle_StoresValidOrderOnce(t *testing.T) {
 	t.Parallel()
 
-	apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
 		s.When("m1", "", valid).ThenCommitted()
 		s.When("m1", "", valid).ThenDuplicate()
 		s.When("m1", "", different).ThenDeadLettered("ContentConflict")
 		s.When("m2", "", `{"orderId":"A2"}`).ThenDeadLettered("InvalidOrder")
 		s.When("m3", "", `{"totalCents":4000}`).ThenDeadLettered("MissingPartition")
 
-		s.ThenDocument("order", valid)
+		s.ThenDocument("A1", valid)
+		require.Contains(t, s.Run("deadletter", "show", "3"), "/totalCents")
 	})
 }
 
@@ -40,7 +42,7 @@ func TestHandle_SecondOrderWithTheNumberChangesNothing(t *testing.T) {
 	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
 		s.When(firstID, "", valid).ThenCommitted()
 		s.When(secondID, "", different).ThenCommitted().ThenOutcome(`{"result":"OrderExists"}`)
-		s.ThenDocument("order", valid)
+		s.ThenDocument("A1", valid)
 
 		messages := s.Run("get", "A1")
 		require.Contains(t, messages, firstID)
@@ -49,12 +51,35 @@ func TestHandle_SecondOrderWithTheNumberChangesNothing(t *testing.T) {
 	})
 }
 
+func TestGet_OrderNumberShowsTheOrder(t *testing.T) {
+	t.Parallel()
+
+	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+		for _, c := range []struct{ number, firstID, secondID string }{
+			{"A1", firstID, secondID},
+			{"A2", "A2", secondID},
+			{"A3", firstID, "A3"},
+			{"PO/2026/4", "PO/2026/4", secondID},
+			{"#5", firstID, "#5"},
+		} {
+			body := fmt.Sprintf(`{"orderId":%q,"totalCents":4000}`, c.number)
+			s.When(c.firstID, "", body).ThenCommitted()
+			require.Contains(t, s.Run("get", c.number), `"totalCents":4000`)
+
+			s.When(c.secondID, "", body).ThenCommitted().ThenOutcome(`{"result":"OrderExists"}`)
+			s.When(c.firstID, "", body).ThenDuplicate()
+			s.When(c.secondID, "", body).ThenDuplicate()
+			require.Contains(t, s.Run("get", c.number), `"totalCents":4000`)
+		}
+	})
+}
+
 // ship is a handler that a later release might add.
-func ship(ctx context.Context, m worker.Message) (worker.Effects, error) {
+func ship(ctx context.Context, m worker.Message, o order) (worker.Effects, error) {
 	doc, err := worker.Load[struct {
 		order
 		Status string `json:"status"`
-	}](ctx, m, "order")
+	}](ctx, m, o.documentID())
 	if err != nil {
 		return worker.Effects{}, err
 	}
@@ -78,7 +103,7 @@ func TestProgram_GainsAStatusUpdateWithoutAMigration(t *testing.T) {
 
 		release = worker.Route(worker.BySubject, map[string]worker.Handler{
 			"OrderPlaced":  program.Handler,
-			"OrderShipped": worker.HandlerFunc(ship),
+			"OrderShipped": worker.Typed(ship),
 		}, worker.RejectUnknown)
 		s.Restart()
 
@@ -87,6 +112,6 @@ func TestProgram_GainsAStatusUpdateWithoutAMigration(t *testing.T) {
 		s.When(firstID, "OrderPlaced", valid).ThenDuplicate()
 		s.When(secondID, "OrderPlaced", valid).ThenCommitted()
 
-		s.ThenDocument("order", `{"orderId":"A1","totalCents":4000,"status":"Shipped"}`)
+		s.ThenDocument("A1", `{"orderId":"A1","totalCents":4000,"status":"Shipped"}`)
 	})
 }

@@ -316,6 +316,30 @@ func TestLookup_OfAPartitionSaysOnceThatTheDatabaseIsDown(t *testing.T) {
 	}
 }
 
+func TestLookup_ShowsTheDocumentNamedAfterThePartition(t *testing.T) {
+	t.Parallel()
+	b := openBoxOffice(t, testenv.Options{}, "body:/show", "WORKER_CONSUMER=eu")
+
+	for _, c := range []struct{ show, partition, id string }{
+		{"Tosca", "Tosca", "Tosca"},
+		{"#9", "~239", "~239"},
+		{"Don Carlo", "Don~20Carlo", "Don Carlo"},
+	} {
+		b.book("web", "k1", fmt.Sprintf(`{"show":%q}`, c.show))
+		require.NoError(t, b.env.Account.Seed(b.env.Database, b.env.Container,
+			fmt.Sprintf(`{"id":%q,"pk":%q,"hall":"<b>East"}`, c.id, c.partition)))
+
+		code, output := b.get(c.show)
+		require.Zero(t, code)
+		require.Regexp(t, `(?s)content now .*East.*request k1`, output)
+
+		shown := b.lookUp(c.show)
+		require.Regexp(t, `(?s)What happened in .*East.*request k1`, shown)
+		require.NotContains(t, shown, "<b>")
+		require.NotContains(t, shown, "None needs attention", "the rows are not folded")
+	}
+}
+
 func TestLookup_ShowsADocumentAboveItsNeighbours(t *testing.T) {
 	t.Parallel()
 	b := openBoxOffice(t, testenv.Options{}, "body:/show", "WORKER_CONSUMER=eu")

@@ -33,7 +33,7 @@ func TestDeadletterShow_JSONIsComplete(t *testing.T) {
 
 	text := d.ok("show", "5")
 	for _, want := range []string{
-		"subject", "payment", "correlation id", "c-1", "time to live", "1 other dead letter(s) have this key",
+		"subject", "payment", "correlation id", "c-1", "time to live", "1 other dead letter with this key",
 	} {
 		require.Contains(t, text, want)
 	}

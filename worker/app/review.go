@@ -85,6 +85,7 @@ func newReview(ctx context.Context, sys system, cfg config, o deadlettercmd.Opti
 
 	r.journal = r.store.Journal()
 	r.Reviewer = review.NewReviewer(r.broker, r.pipeline, r.journal, s)
+	r.Records = r.store
 	r.outboxes = pending.Outboxes{
 		Log:          r.Log(),
 		Store:        r.store,

@@ -22,7 +22,7 @@ func (s *sourcePages) makePlan(w http.ResponseWriter, r *http.Request) error {
 	f.FirstSequence = 0
 
 	if r.PostForm.Get("scope") == "ticked" {
-		f = review.Filter{Sequences: map[int64]bool{}, Reasons: f.Reasons}
+		f = review.Filter{Sequences: map[int64]bool{}, Reasons: f.Reasons, Overtaken: f.Overtaken}
 		for _, text := range r.PostForm["sequence"] {
 			n, _ := strconv.ParseInt(text, 10, 64) // zero if invalid
 			f.Sequences[n] = true

@@ -71,7 +71,7 @@ func TestMessage_LaterVersionHasAWarningCheckbox(t *testing.T) {
 
 	_, body := w.Visit().Get("/messages/2")
 	offer := regexp.MustCompile(`(?s)id="offer-reprocess".*?</details>`).FindString(body)
-	require.Contains(t, offer, "1 earlier dead letter(s)")
+	require.Contains(t, offer, "1 earlier dead letter with")
 	require.Contains(t, offer, `name="acknowledged"`)
 }
 

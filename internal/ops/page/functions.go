@@ -44,8 +44,16 @@ func functions() template.FuncMap {
 		"storeDown":         func() string { return timeline.StoreDown },
 		"traceless":         func() string { return timeline.Traceless },
 		"ages":              func() [][2]string { return ageChoices[:] },
+		"overtakenChoices":  func() [][2]string { return overtakenChoices[:] },
+		"hasPaths":          hasPaths,
 		"plural":            plural,
 	}
+}
+
+// hasPaths reports whether a filter can select a group of conflicts.
+func hasPaths(g review.Group) bool {
+	_, err := review.ParsePaths(g.Name)
+	return err == nil
 }
 
 func clip(limit int, text string) string { return textfmt.Truncate(textfmt.Visible(text), limit) }
@@ -83,7 +91,7 @@ func resultText(r journal.Result) string {
 	texts := map[journal.Result]string{
 		journal.Duplicate: "already applied",
 		journal.Outdated:  "superseded by a newer version",
-		journal.Skipped:   "skipped, the verdict has changed",
+		journal.Skipped:   "skipped, the verdict or order has changed",
 		journal.Waiting:   "waiting for an earlier message of its session",
 		journal.Refused:   "not allowed",
 		journal.Rejected:  "not applied",

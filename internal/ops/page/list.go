@@ -67,10 +67,13 @@ func (s *sourcePages) fillRows(ctx context.Context, f review.Filter, p *listPage
 	// After a timeout the search resumes at the first pending candidate, or after the last peek.
 	var pending []int64
 	var lastPeeked int64
+	difference := f.DiffersOnlyAt.String()
 	candidates := review.Filter{FirstSequence: f.FirstSequence, Skip: func(m *queue.Message) bool {
 		lastPeeked = m.Sequence
 		e, ok := s.index.cached(m)
-		if ok && !f.MatchesVerdict(e.Kind, e.State) || !f.MatchesMessage(m) {
+		otherDifference := difference != "" && e.Difference != difference
+		ruledOut := ok && (otherDifference || !f.MatchesVerdict(e.Kind, e.State))
+		if ruledOut || !f.MatchesMessage(m) {
 			return true
 		}
 		pending = append(pending, m.Sequence)
@@ -78,7 +81,7 @@ func (s *sourcePages) fillRows(ctx context.Context, f review.Filter, p *listPage
 	}}
 
 	examined := 0
-	for item, err := range s.Reviewer.List(ctx, candidates) {
+	for item, err := range s.Reviewer.ListWithOrder(ctx, candidates) {
 		if err != nil && (ctx.Err() == nil || lastPeeked == 0) {
 			p.Err = s.explain(err)
 			return
@@ -109,7 +112,7 @@ func (s *sourcePages) addRow(p *listPage, item review.Item) {
 		}
 	}
 
-	row := listRow{Digest: item.Digest(), Subject: item.Subject(), Notices: review.Notices(m, s.Settings(), now)}
+	row := listRow{Digest: item.Digest(), Subject: item.Subject(), Notices: item.Notices(s.Settings(), now)}
 	if !item.NamedByVerdict() {
 		row.Cause = row.Reason
 	}
@@ -137,9 +140,9 @@ func (s *sourcePages) csv(w http.ResponseWriter, r *http.Request) error {
 	defer out.Flush()
 
 	_ = out.Write(review.TableHeader())
-	for item, err := range s.Reviewer.List(r.Context(), f) {
+	for item, err := range s.Reviewer.ListWithOrder(r.Context(), f) {
 		if err != nil {
-			_ = out.Write([]string{"the list is incomplete", "", "", "", "", textfmt.Cell(s.explain(err)), ""})
+			_ = out.Write([]string{"the list is incomplete", "", "", "", "", textfmt.Cell(s.explain(err)), "", "", ""})
 			break
 		}
 		_ = out.Write(item.TableRow())

@@ -160,7 +160,7 @@ func (s *sourcePages) message(w http.ResponseWriter, r *http.Request, item revie
 	title := "Archived message"
 	if !p.Archived {
 		title = "Dead letter"
-		p.Notices = review.Notices(m, s.Settings(), time.Now())
+		p.Notices = item.Notices(s.Settings(), time.Now())
 		p.Next = s.next(r.Context(), m.Sequence)
 	}
 	if p.ReadOnly == nil {

@@ -14,6 +14,7 @@ import (
 // overview summarizes all dead letters of a source.
 type overview struct {
 	Verdicts, Reasons, Ages []review.Group
+	Differences             []review.Group // of the conflicts
 	Bars                    []bar
 	Total                   int
 	ScannedAt               time.Time
@@ -42,6 +43,7 @@ func (s *sourcePages) overviewOf(ctx context.Context, selected selection) overvi
 	verdicts := review.NewGroups(review.ByVerdict)
 	reasons := review.NewGroups(review.ByReason)
 	ages := review.NewGroups(review.ByAge)
+	differences := review.NewGroups(review.ByDifference)
 	var arrivals []int64
 
 	s.index.each(func(e indexEntry) {
@@ -49,6 +51,9 @@ func (s *sourcePages) overviewOf(ctx context.Context, selected selection) overvi
 		verdicts.Add(e.Digest)
 		reasons.Add(e.Digest)
 		ages.Add(e.Digest)
+		if e.Kind == review.Conflict {
+			differences.Add(e.Digest)
+		}
 		if !e.EnqueuedAt.IsZero() {
 			arrivals = append(arrivals, e.EnqueuedAt.Unix())
 		}
@@ -57,6 +62,7 @@ func (s *sourcePages) overviewOf(ctx context.Context, selected selection) overvi
 	o.Verdicts = verdicts.All()
 	o.Reasons = reasons.All()
 	o.Ages = ages.All()
+	o.Differences = differences.All()
 	o.Bars = padded(arrivalBars(arrivals))
 	if !o.Scanning {
 		o.Seen = o.Total

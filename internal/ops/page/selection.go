@@ -15,12 +15,19 @@ type selection map[string]string
 
 // selectionNames are the query parameters of the list. "from" is the page's first sequence number,
 // and "back" lists those of the preceding pages, because a queue cannot be peeked backwards.
-var selectionNames = [...]string{"text", "verdict", "reason", "age", "key", "after", "before", "from", "back"}
+var selectionNames = [...]string{
+	"text", "verdict", "reason", "age", "session", "overtaken", "difference", "key", "after", "before", "from", "back",
+}
 
 // ageChoices are the values and labels of the age filter.
 var ageChoices = [...][2]string{
 	{"<1h", "in the last hour"}, {"<24h", "in the last day"}, {"<168h", "in the last week"},
 	{">1h", "over an hour ago"}, {">24h", "over a day ago"}, {">168h", "over a week ago"},
+}
+
+// overtakenChoices are the values and labels of the filter for overtaken dead letters.
+var overtakenChoices = [...][2]string{
+	{"yes", "yes"}, {"no", "no"}, {"unknown", "unknown"}, {"no,unknown", "no or unknown"},
 }
 
 // readSelection parses and validates the list's filter.
@@ -66,6 +73,24 @@ func readSelection(values url.Values) (selection, review.Filter, error) {
 	if s["reason"] != "" {
 		f.Reasons = []string{s["reason"]}
 	}
+	if s["session"] != "" {
+		f.Sessions = []string{s["session"]}
+	}
+
+	if s["overtaken"] != "" {
+		for text := range strings.SplitSeq(s["overtaken"], ",") {
+			answer, err := review.ParseOvertaken(text)
+			f.Overtaken = append(f.Overtaken, answer)
+			ok = ok && err == nil
+		}
+	}
+	if s["difference"] != "" {
+		paths, err := review.ParsePaths(s["difference"])
+		f.DiffersOnlyAt = paths
+		f.DiffersAtAll = true // as the counts do
+		ok = ok && err == nil
+	}
+
 	if !ok {
 		return nil, f, badRequest("The filter in the address is invalid.")
 	}

@@ -111,6 +111,8 @@ func (a *attempt) allowed(ctx context.Context) bool {
 		return a.setResult(journal.Rejected,
 			"The handler rejected it in an earlier run of this plan. Make a new plan to try again. "+
 				a.failedBefore[m.Sequence].Detail)
+	case !a.inOrder(ctx):
+		return false
 	}
 
 	if a.step.Action == journal.Discard && !a.Command.Choice.Acknowledged {

@@ -73,6 +73,8 @@ type Command struct {
 	Expect Kind
 	// PlannedAt is when the plan was made.
 	PlannedAt time.Time
+	// Overtaken is [PlanHeader.Overtaken].
+	Overtaken []Overtaken
 	// Edited holds the corrected messages for [journal.Edit], by the sequence number of the original.
 	Edited map[int64]*queue.Message
 	// Origin is the source of the messages passed to [Reviewer.Import]. Defaults to [journal.FromFile].

@@ -50,7 +50,7 @@ func TestForwarded_SparesLastDelivery(t *testing.T) {
 		}
 
 		_, err := w.review.Act(t.Context(), command(journal.Reprocess), forwarded[3])
-		require.ErrorContains(t, err, "2 earlier message(s) have one delivery left")
+		require.ErrorContains(t, err, "2 earlier messages with one delivery left")
 		require.Zero(t, w.count(dead).Total())
 		for i, m := range w.messages("orders") {
 			want := map[bool]uint32{true: 3, false: 0}[i < 2]

@@ -127,7 +127,9 @@ func (i Item) Properties() (facts []queue.Fact) {
 
 // TableHeader names the columns of [Item.TableRow].
 func TableHeader() []string {
-	return []string{"sequence", "message id", "verdict", "reason", "came in", "description", "subject"}
+	return []string{
+		"sequence", "message id", "verdict", "reason", "came in", "description", "subject", "overtaken", "difference",
+	}
 }
 
 // TableRow returns the item as a CSV row in which no cell can be a spreadsheet formula.
@@ -146,5 +148,7 @@ func (i Item) TableRow() []string {
 		enqueued,
 		textfmt.Cell(m.Description()),
 		textfmt.Cell(i.Subject()),
+		string(i.Order.Overtaken),
+		textfmt.Cell(i.Verdict.Difference.String()),
 	}
 }

@@ -31,6 +31,11 @@
 // sequence order, and the others concurrently. If a message fails, or a plan leaves it out, the rest
 // of its session waits. A message with nothing left to apply, such as a conflict, holds nothing back.
 //
+// A dead letter is overtaken if a later message of its session or partition is committed: see
+// [Order]. The evidence is the inbox records of its partition, so a commit that has left no record is
+// not seen. A plan that excludes overtaken dead letters checks again just before each step. That check
+// is not part of the commit, so only stopping the workers rules out a race with them.
+//
 // Package amqpbroker retries throttled Service Bus requests, and then slows its peeks and locks.
 // The review decodes messages itself, so those that the SDK cannot decode, such as messages with
 // decimal properties, work like any other.

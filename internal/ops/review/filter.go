@@ -19,6 +19,14 @@ type Filter struct {
 	// Reasons are exact reason codes or [Group] names. [queue.NoReason] selects messages without one.
 	Reasons    []string
 	MessageIDs []string
+	// Sessions are whole session IDs.
+	Sessions []string
+	// DiffersOnlyAt selects the conflicts that are known to differ at no other paths. With
+	// DiffersAtAll, they must also differ at each of them, as those of one [Group] do.
+	DiffersOnlyAt Paths
+	DiffersAtAll  bool
+	// Overtaken selects by [Item.Order]. A zero order counts as [OvertakenNo].
+	Overtaken []Overtaken
 	// Key is a key or its document ID.
 	Key string
 	// Text is part of an ID, a property or the body, as [queue.ContainsText] finds it in their
@@ -45,6 +53,7 @@ func (f Filter) MatchesMessage(m *queue.Message) bool {
 
 	dated := !m.EnqueuedAt.IsZero()
 	return (len(f.Reasons) == 0 || slices.ContainsFunc(f.Reasons, m.HasReason)) &&
+		(len(f.Sessions) == 0 || slices.Contains(f.Sessions, m.SessionID())) &&
 		(f.Before.IsZero() || (dated && m.EnqueuedAt.Before(f.Before))) &&
 		(f.After.IsZero() || (dated && !m.EnqueuedAt.Before(f.After))) &&
 		m.Sequence >= f.FirstSequence &&
@@ -61,14 +70,27 @@ func (f Filter) bounds() (first, last int64) {
 	return max(f.FirstSequence, 1), f.LastSequence
 }
 
-// Matches reports whether an item is selected. An undecided item matches every state, so a store
-// outage does not look like an empty result.
+// Matches reports whether an item is selected. An undecided item matches whatever the store decides,
+// so an outage does not look like an empty result.
 func (f Filter) Matches(i Item) bool {
 	v := i.Verdict
 	return f.MatchesMessage(i.DeadLetter) &&
 		(v.Kind == Undecided || f.MatchesVerdict(v.Kind, v.State())) &&
+		(v.unanswered() || f.matchesDifference(v.Difference)) &&
+		f.matchesOrder(i) &&
 		(f.Key == "" || f.Key == i.Key || f.Key == i.DocumentID) &&
 		(messageContains(i.DeadLetter, f.Text) || queue.ContainsText(queue.Readings(i.Content), f.Text))
+}
+
+func (f Filter) matchesOrder(i Item) bool {
+	return i.Verdict.unanswered() || i.Order.matches(f.Overtaken)
+}
+
+func (f Filter) matchesDifference(d Difference) bool {
+	if len(f.DiffersOnlyAt) == 0 {
+		return true
+	}
+	return d.onlyAt(f.DiffersOnlyAt) && (!f.DiffersAtAll || len(d.Paths) == len(f.DiffersOnlyAt))
 }
 
 // MatchesVerdict applies [Filter.States].
@@ -80,7 +102,9 @@ func (f Filter) MatchesVerdict(k Kind, s State) bool {
 }
 
 // NeedsVerdict reports whether the filter requires reading the store.
-func (f Filter) NeedsVerdict() bool { return len(f.States) > 0 || f.Key != "" || f.Text != "" }
+func (f Filter) NeedsVerdict() bool {
+	return len(f.States) > 0 || f.Key != "" || f.Text != "" || len(f.DiffersOnlyAt) > 0 || len(f.Overtaken) > 0
+}
 
 // messageContains reports whether text occurs in the message. An empty text always does.
 func messageContains(m *queue.Message, text string) bool {

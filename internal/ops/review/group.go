@@ -19,6 +19,8 @@ const (
 	ByVerdict Grouping = "verdict"
 	ByReason  Grouping = "reason"
 	ByAge     Grouping = "age"
+	// ByDifference counts conflicts by their [Difference].
+	ByDifference Grouping = "difference"
 	// ByKind is ByVerdict for programs, which know kinds and not states.
 	ByKind Grouping = "kind"
 )
@@ -45,6 +47,8 @@ type Digest struct {
 	Session    string
 	// PartitionValue is [Item.PartitionValue]. Unlike Partition, it is set in every store.
 	PartitionValue string
+	// Difference is [Difference.String].
+	Difference string
 }
 
 // SameKey reports whether both dead letters compete for one inbox record.
@@ -74,6 +78,7 @@ func (i Item) Digest() Digest {
 		Session:    i.DeadLetter.SessionID(),
 
 		PartitionValue: i.partitionValue,
+		Difference:     i.Verdict.Difference.String(),
 	}
 }
 
@@ -97,6 +102,8 @@ func (g *Groups) Add(d Digest) {
 		name = string(d.Kind)
 	case ByReason:
 		name = d.Reason
+	case ByDifference:
+		name = cmp.Or(d.Difference, noDifference)
 	case ByAge:
 		name = ageBand(d.EnqueuedAt, g.now)
 	}
@@ -133,7 +140,7 @@ func ageBand(at, now time.Time) string {
 	return "30 days and more"
 }
 
-// All returns the groups: verdicts in display order, ages youngest first, and reasons
+// All returns the groups: verdicts in display order, ages youngest first, and the others
 // largest first.
 func (g *Groups) All() []Group {
 	out := make([]Group, 0, len(g.found))

@@ -21,7 +21,7 @@ func (r *Reviewer) Find(ctx context.Context, sequence int64) (Item, error) {
 	if err != nil {
 		return Item{}, err
 	}
-	return r.WithCorrections(ctx, r.Examine(ctx, m)), nil
+	return r.WithCorrections(ctx, r.withOrder(r.Examine)(ctx, m)), nil
 }
 
 func (r *Reviewer) peekOne(ctx context.Context, sequence int64) (*queue.Message, error) {
@@ -64,7 +64,16 @@ func (r *Reviewer) reviews(m *queue.Message) bool { return !r.settings.Forwarded
 // bounded memory. It reads the store only for messages that can match, and stops at the first
 // broker error.
 func (r *Reviewer) List(ctx context.Context, f Filter) iter.Seq2[Item, error] {
+	if len(f.Overtaken) > 0 {
+		return r.ListWithOrder(ctx, f)
+	}
 	return r.list(ctx, f, r.examineWithRetry)
+}
+
+// ListWithOrder is List with each [Item.Order]. That costs one query, and a few hundred bytes, for
+// each partition.
+func (r *Reviewer) ListWithOrder(ctx context.Context, f Filter) iter.Seq2[Item, error] {
+	return r.list(ctx, f, r.withOrder(r.examineWithRetry))
 }
 
 // An examineFunc computes the verdict of one message.

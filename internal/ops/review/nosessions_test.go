@@ -7,11 +7,13 @@ import (
 
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	"github.com/orderworker/orderworker/internal/ops/review"
+	"github.com/orderworker/orderworker/internal/ops/source/sourcetest"
 )
 
 func (w *changes) declareNoSessions() {
 	w.settings.NoSessions = true
 	w.review = review.NewReviewer(w.broker(), w.pipeline, w.journal, w.settings)
+	w.review.Records = sourcetest.Unindexed{}
 }
 
 func TestBulk_WithoutSessionsKeepsTheOrderAndPassesAFailure(t *testing.T) {

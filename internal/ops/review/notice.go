@@ -20,6 +20,9 @@ const (
 	NoticeSession  NoticeKind = "session-order"
 	NoticeStopped  NoticeKind = "session-waits"
 	NoticeDeferred NoticeKind = "deferred"
+
+	NoticeOvertaken    NoticeKind = "overtaken"
+	NoticeOrderUnknown NoticeKind = "order-unknown"
 )
 
 // A Notice is something that an operator should know in addition to the verdict.
@@ -28,7 +31,21 @@ type Notice struct {
 	Text string
 }
 
-// Notices returns the notices for a message.
+// Notices returns the notices of the message, followed by that of its [Order].
+func (i Item) Notices(s source.Settings, now time.Time) []Notice {
+	out := Notices(i.DeadLetter, s, now)
+
+	switch o := i.Order; {
+	case o.Overtaken == OvertakenYes:
+		out = append(out, Notice{Kind: NoticeOvertaken, Text: o.explain()})
+	case o.Overtaken == OvertakenUnknown && o.Doubt != doubtNoPartition: // that would be on every row
+		out = append(out, Notice{Kind: NoticeOrderUnknown, Text: o.explain()})
+	}
+
+	return out
+}
+
+// Notices returns the notices that need no store.
 func Notices(m *queue.Message, s source.Settings, now time.Time) []Notice {
 	var out []Notice
 	add := func(k NoticeKind, format string, args ...any) {
@@ -48,7 +65,8 @@ func Notices(m *queue.Message, s source.Settings, now time.Time) []Notice {
 		add(NoticeExpired, "Its time to live ended at %s.", textfmt.Time(at))
 	}
 	if n, at := m.ResubmitCount(); n > 0 {
-		add(NoticeReturned, "It was resubmitted before (%d times, last at %s) and came back.", n, textfmt.Time(at))
+		add(NoticeReturned, "It was resubmitted before (%d %s, last at %s) and came back.",
+			n, textfmt.Plural(n, "time"), textfmt.Time(at))
 	}
 
 	switch id := sessionOf(m, s); {

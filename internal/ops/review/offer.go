@@ -10,6 +10,7 @@ import (
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	"github.com/orderworker/orderworker/internal/ops/queue"
 	"github.com/orderworker/orderworker/internal/ops/source"
+	"github.com/orderworker/orderworker/internal/textfmt"
 )
 
 // An Offer describes what one action would do to one message.
@@ -212,6 +213,7 @@ func (o Offer) WithEarlierVersions(item Item, others []int64) Offer {
 }
 
 func earlierVersionsWarning(earlier []int64) string {
-	return fmt.Sprintf("%d earlier dead letter(s) have the same key and different content, starting with %d. "+
-		"The version that is applied first is stored, and the others become conflicts.", len(earlier), earlier[0])
+	return fmt.Sprintf("The queue has %d earlier %s with the same key and different content, starting with %d. "+
+		"The version that is applied first is stored, and the others become conflicts.",
+		len(earlier), textfmt.Plural(len(earlier), "dead letter"), earlier[0])
 }

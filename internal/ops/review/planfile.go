@@ -16,8 +16,13 @@ import (
 	"github.com/orderworker/orderworker/internal/userfile"
 )
 
-// planVersion is the file format version.
-const planVersion = 1
+// The versions of the file format.
+const (
+	planVersion = 1
+	// guardedPlanVersion is for a plan with [PlanHeader.Overtaken]. A program that does not know the
+	// member must refuse the plan, because it would apply it without the check.
+	guardedPlanVersion = 2
+)
 
 // A Plan lists actions on dead letters, in sequence order. 100,000 steps take about 20 MB.
 type Plan struct {
@@ -41,6 +46,9 @@ type PlanHeader struct {
 	Keys      string    `json:"keys,omitempty"`
 	CreatedAt time.Time `json:"createdAt"`
 	CreatedBy string    `json:"createdBy"`
+	// Overtaken is the filter of a plan that excludes overtaken dead letters. Each step is then
+	// checked again when it is applied.
+	Overtaken []Overtaken `json:"overtaken,omitempty"`
 	// Choice holds the options for both planning and applying.
 	Choice
 }
@@ -54,6 +62,10 @@ type planEnd struct {
 // Write writes the plan as a file for [ReadPlan].
 func (p Plan) Write(out io.Writer) error {
 	p.Version = planVersion
+	if len(p.Overtaken) > 0 {
+		p.Version = guardedPlanVersion
+	}
+
 	var text bytes.Buffer
 	line := func(v any) error {
 		one, err := json.Marshal(v)
@@ -95,8 +107,8 @@ func ReadPlan(in io.Reader) (Plan, error) {
 	if err := json.Unmarshal(lines[0], &p.PlanHeader); err != nil || p.Version == 0 || p.ID == "" {
 		return p, planFault("its first line is not the header of a plan, or nothing follows it")
 	}
-	if p.Version != planVersion {
-		return p, planFault("it has version %d, and this program reads version %d", p.Version, planVersion)
+	if p.Version != planVersion && p.Version != guardedPlanVersion {
+		return p, planFault("it has version %d, and this program reads up to version %d", p.Version, guardedPlanVersion)
 	}
 
 	var end planEnd

@@ -68,7 +68,7 @@ func TestPlanFile_RejectsDamage(t *testing.T) {
 		"without a step":     strings.Join(append(lines[:1:1], lines[2:]...), ""),
 		"step was changed":   strings.Replace(whole, "discard", "resubmit", 1),
 		"without a header":   strings.Join(lines[1:], ""),
-		"another version":    strings.Replace(whole, `"plan":1`, `"plan":2`, 1),
+		"another version":    strings.Replace(whole, `"plan":1`, `"plan":3`, 1),
 		"trailing data":      whole + lines[1],
 		"not JSON":           "hello\n",
 		"an unknown action":  strings.Replace(whole, "discard", "explode", 1),

@@ -11,7 +11,6 @@ import (
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	"github.com/orderworker/orderworker/internal/ops/queue"
 	"github.com/orderworker/orderworker/internal/textfmt"
-	"github.com/orderworker/orderworker/worker/reason"
 )
 
 // Planning holds the inputs to [Reviewer.Plan].
@@ -45,7 +44,11 @@ type PlanSummary struct {
 	// Unanswered counts the messages left out because the store could not be read.
 	Unanswered int
 	Counts     []PlanCount
-	// Warning says that the plan overtakes a dead letter that is not selected, or is empty.
+	// Discarded counts the conflicts that the plan discards, by their [Difference].
+	Discarded []Group
+	// Orders also counts the dead letters that only [Filter.Overtaken] keeps from being selected.
+	Orders OrderCounts
+	// Warning says that the plan applies messages out of order, or is empty.
 	Warning string
 }
 
@@ -84,6 +87,9 @@ func (r *Reviewer) Plan(ctx context.Context, h PlanHeader, p Planning) (Plan, Pl
 	h.Scope = r.settings.Scope
 	h.Keys = sentenceOf(h.Scope)
 	h.Choice = p.Choice
+	if !slices.Contains(p.Filter.Overtaken, OvertakenYes) {
+		h.Overtaken = p.Filter.Overtaken
+	}
 	plan := Plan{PlanHeader: h}
 
 	examine := func(ctx context.Context, m *queue.Message) Item {
@@ -92,9 +98,18 @@ func (r *Reviewer) Plan(ctx context.Context, h PlanHeader, p Planning) (Plan, Pl
 
 	var s PlanSummary
 	sessions := newPlannedSessions()
-	for item, err := range r.list(ctx, p.Filter, examine) {
+	discarded := NewGroups(ByDifference)
+
+	inAnyOrder := p.Filter
+	inAnyOrder.Overtaken = nil
+	for item, err := range r.list(ctx, inAnyOrder, r.withOrder(examine)) {
 		if err != nil {
 			return plan, s, err
+		}
+		if !p.Filter.matchesOrder(item) {
+			s.Orders.add(item.Order, "")
+			sessions.exclude(item)
+			continue
 		}
 
 		s.Seen++
@@ -113,6 +128,12 @@ func (r *Reviewer) Plan(ctx context.Context, h PlanHeader, p Planning) (Plan, Pl
 		})
 		if leftOut == "" {
 			plan.Steps = append(plan.Steps, stepOf(item, action))
+			s.Orders.add(item.Order, action)
+		} else {
+			s.Orders.add(item.Order, "")
+		}
+		if leftOut == "" && action == journal.Discard && item.Verdict.Kind == Conflict {
+			discarded.Add(item.Digest())
 		}
 
 		if p.Progress != nil {
@@ -121,9 +142,10 @@ func (r *Reviewer) Plan(ctx context.Context, h PlanHeader, p Planning) (Plan, Pl
 	}
 
 	s.Steps = len(plan.Steps)
+	s.Discarded = append(s.Discarded, discarded.All()...)
 
 	overtaking, err := sessions.overtaking(ctx, r)
-	s.Warning = strings.TrimSpace(overtaking + " " + sessions.overtaken())
+	s.Warning = strings.TrimSpace(overtaking + " " + s.Orders.warning())
 	return plan, s, err
 }
 
@@ -152,6 +174,7 @@ func (r *Reviewer) Application(p Plan, c Command) (Application, error) {
 	c.Plan = p.ID
 	c.PlannedAt = p.CreatedAt
 	c.Choice = p.Choice
+	c.Overtaken = p.Overtaken
 	return Application{Command: c, Steps: p.Steps}, nil
 }
 
@@ -173,7 +196,7 @@ const (
 
 func (r *Reviewer) planned(p Planning, item Item, steps int) (journal.Action, string) {
 	action := p.Action
-	if item.Verdict.Kind == Undecided && item.Verdict.Reason != reason.StoredRecordUnknown {
+	if item.Verdict.unanswered() {
 		return action, leftStoreFailed
 	}
 	if item.Verdict.Obstacle == HandlerRejected && action != journal.Discard {

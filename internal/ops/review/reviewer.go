@@ -22,6 +22,10 @@ import (
 
 // A Reviewer inspects and resolves the dead letters of one entity.
 type Reviewer struct {
+	// Records finds the commits that have overtaken a dead letter. Set it before the first use.
+	// Without it, the [Order] in a partition is unknown.
+	Records worker.RecordLister
+
 	broker   queue.Broker
 	pipeline Pipeline
 	log      journal.Log
@@ -49,6 +53,8 @@ func (r *Reviewer) Log() journal.Log { return r.log }
 type Item struct {
 	DeadLetter *queue.Message
 	Verdict    Verdict
+	// Order is set by [Reviewer.Find] and [Reviewer.ListWithOrder].
+	Order Order
 	// Stored is the first message's body if StoredBody is true, and otherwise the stored document's
 	// content. If it is nil, Absence explains why.
 	Stored     []byte

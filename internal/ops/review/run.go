@@ -15,6 +15,7 @@ import (
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	"github.com/orderworker/orderworker/internal/ops/queue"
 	"github.com/orderworker/orderworker/internal/ops/review/placement"
+	"github.com/orderworker/orderworker/internal/textfmt"
 )
 
 // run is the state of one application. Unless noted, only the goroutine of Apply uses its fields.
@@ -28,6 +29,7 @@ type run struct {
 	// schedule is nil until the messages have been read.
 	schedule *schedule
 	gaps     gaps
+	guard    orderGuard // shared by the workers of a batch
 	// deadline ends the wait for an unavailable store. Zero waits indefinitely.
 	deadline time.Time
 	resubmits
@@ -80,9 +82,9 @@ func (r *run) runBatches(ctx context.Context) error {
 		return err
 	case spent > 0:
 		return fmt.Errorf(
-			"nothing was done: %d earlier message(s) have one delivery left, and locking them would "+
-				"dead-letter them. Process those first",
-			spent,
+			"nothing was done: locking would dead-letter %d earlier %s with one delivery left. "+
+				"Process the queue first",
+			spent, textfmt.Plural(spent, "message"),
 		)
 	}
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	"github.com/orderworker/orderworker/internal/ops/queue"
+	"github.com/orderworker/orderworker/internal/textfmt"
 )
 
 // survey reports the wanted messages that are gone, and estimates how many messages precede the
@@ -89,8 +90,8 @@ func (r *run) await(ctx context.Context, lastProgress time.Time) bool {
 	case err != nil:
 		return ctx.Err() == nil && keepWaiting
 	case keepWaiting && len(held) > 0:
-		r.reportPause(fmt.Sprintf("waiting for %d dead letters that another process has locked",
-			min(elsewhere, len(held))))
+		n := min(elsewhere, len(held))
+		r.reportPause(fmt.Sprintf("waiting for %d %s that another process has locked", n, textfmt.Plural(n, "dead letter")))
 		r.locks.StartOver(ctx)
 		return true
 	}

@@ -77,22 +77,19 @@ func (g gaps) wait(session string, step journal.PlanStep) (out Outcome, waits bo
 
 // plannedSessions keeps the order of sessions while a plan is made.
 type plannedSessions struct {
-	// selected holds the sequence numbers of the session messages that the filter selects.
+	// selected holds the sequence numbers of the session messages that the plan accounts for.
 	selected map[int64]bool
 	// waiting holds the sessions of which an outstanding message is left out.
 	waiting map[string]bool
 	// last holds, for each session, the last message that the plan applies.
 	last map[string]int64
-	// unstopped holds those of them that have gone on without a message that the plan applies.
-	unstopped map[string]bool
 }
 
 func newPlannedSessions() plannedSessions {
 	return plannedSessions{
-		selected:  map[int64]bool{},
-		waiting:   map[string]bool{},
-		last:      map[string]int64{},
-		unstopped: map[string]bool{},
+		selected: map[int64]bool{},
+		waiting:  map[string]bool{},
+		last:     map[string]int64{},
 	}
 }
 
@@ -111,14 +108,19 @@ func (p plannedSessions) add(item Item, action journal.Action, leftOut string, s
 		return leftWaiting
 	case leftOut == "":
 		p.last[session] = m.Sequence
-		if outstanding(item.Verdict.Kind) && !m.StopsSession(s) {
-			p.unstopped[session] = true
-		}
 	case outstanding(item.Verdict.Kind) && leftOut != leftPlaced:
 		p.waiting[session] = true
 	}
 
 	return leftOut
+}
+
+// exclude takes a message that [Filter.Overtaken] does not select. If it is overtaken already, its
+// session has no order left to keep, and so it needs no warning.
+func (p plannedSessions) exclude(item Item) {
+	if item.Order.Overtaken == OvertakenYes {
+		p.selected[item.DeadLetter.Sequence] = true
+	}
 }
 
 // overtaking returns a warning if the plan applies a message ahead of an outstanding dead letter of
@@ -145,14 +147,4 @@ func (p plannedSessions) overtaking(ctx context.Context, r *Reviewer) (string, e
 	}
 
 	return "", nil
-}
-
-// overtaken returns a warning if later messages of a session may have been applied before the plan's.
-func (p plannedSessions) overtaken() string {
-	if len(p.unstopped) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("Session %q has not stopped at its dead letters, so the plan applies them after any later "+
-		"message that a worker has applied, and may overwrite newer data. Stop the workers, and check each "+
-		"session with get before you apply the plan.", slices.Min(slices.Collect(maps.Keys(p.unstopped))))
 }

@@ -65,6 +65,8 @@ type Verdict struct {
 	CommittedAt time.Time
 	// Differences are the paths at which a conflict differs.
 	Differences []fingerprint.Difference
+	// Difference is the complete account of them, by which conflicts are grouped and selected.
+	Difference Difference
 	// MissingParts are the documents that are missing, for Incomplete.
 	MissingParts []string
 	// Program is the other program to which the message belongs, for OtherProgram.
@@ -144,6 +146,11 @@ func (v Verdict) repeatRisk() string {
 	return v.rule().repeatRisk
 }
 
+// unanswered reports whether the store could not be read.
+func (v Verdict) unanswered() bool {
+	return v.Kind == Undecided && v.Reason != reason.StoredRecordUnknown
+}
+
 // SameBody reports whether the verdict is a conflict in the message's type or partition alone.
 func (v Verdict) SameBody() bool { return v.variant == sameBody }
 
@@ -194,6 +201,7 @@ func decide(m *queue.Message, r worker.Result, s source.Settings, now time.Time)
 		v.Resumable = v.Kind == ClaimExpired && !e.InDoubt()
 		if v.Kind == Conflict {
 			v.variant = conflictVariant(*e, r)
+			v.Difference = differenceOf(v.variant, *e, r)
 		}
 		if v.Kind == InProgress && e.SequenceNumber == m.Sequence {
 			v.variant = ownClaim

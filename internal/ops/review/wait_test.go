@@ -99,7 +99,7 @@ func TestReprocess_LaterVersionNeedsAcknowledgement(t *testing.T) {
 				require.Equal(t, out, would)
 			}))
 			require.Contains(t, out.Detail,
-				fmt.Sprintf("2 earlier dead letter(s) have the same key and different content, starting with %d",
+				fmt.Sprintf("2 earlier dead letters with the same key and different content, starting with %d",
 					all[0]))
 		}
 

@@ -67,8 +67,8 @@ func (s *Session) diff(h Host, item review.Item, output string) error {
 	case item.Verdict.SameBody():
 		return cli.WithCode(cli.ExitDifferent, errors.New("they differ in their type or partition, not in their body"))
 	case len(comparison.Changes) > 0:
-		return cli.WithCode(cli.ExitDifferent, fmt.Errorf("they differ at %d path(s); - is the %s, + is this message",
-			len(comparison.Changes), comparison.With))
+		return cli.WithCode(cli.ExitDifferent, fmt.Errorf("they differ at %d %s; - is the %s, + is this message",
+			len(comparison.Changes), textfmt.Plural(len(comparison.Changes), "path"), comparison.With))
 	case output != "json":
 		fmt.Fprintf(h.Stdout, "The message and the %s are the same.\n", comparison.With)
 	}

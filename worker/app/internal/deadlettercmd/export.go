@@ -11,6 +11,7 @@ import (
 
 	"github.com/orderworker/orderworker/internal/ops/queue"
 	"github.com/orderworker/orderworker/internal/ops/review"
+	"github.com/orderworker/orderworker/internal/textfmt"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 )
 
@@ -90,7 +91,7 @@ func (s *Session) export(ctx context.Context, out, status io.Writer, f review.Fi
 		n++
 	}
 
-	fmt.Fprintf(status, "%d dead letter(s) exported\n", n)
+	fmt.Fprintf(status, "%d %s exported\n", n, textfmt.Plural(n, "dead letter"))
 	if n < len(f.Sequences) {
 		return cli.WithCode(cli.ExitAbsent,
 			fmt.Errorf("%d of %d dead letters were not found or do not match", len(f.Sequences)-n, len(f.Sequences)))

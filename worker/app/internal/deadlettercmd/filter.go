@@ -22,6 +22,11 @@ func bindFilter(flags *pflag.FlagSet, s *review.Filter) {
 	add("reason", repeatedValue(&s.Reasons),
 		"only this dead-letter reason, such as MaxDeliveryCountExceeded or (none); may be repeated")
 	add("message-id", repeatedValue(&s.MessageIDs), "only those with this MessageId; may be repeated")
+	add("session", repeatedValue(&s.Sessions), "only those with this session ID; may be repeated")
+	add("overtaken", flagvalue.List("answers", &s.Overtaken, review.ParseOvertaken),
+		"select by whether a later message of the session or partition is committed: yes, no, unknown")
+	add("differs-only-at", pathsValue(&s.DiffersOnlyAt),
+		"only conflicts that differ at no other paths than these, such as /sentAt,/meta/traceId")
 	add("text", flagvalue.String(&s.Text), "only those with this text in an ID, a property or the body, ignoring case")
 	add("before", flagvalue.New("time", &s.Before, earliest(&s.Before, parseTimestamp)),
 		"only those enqueued before this time, such as 2026-03-01T12:00:00Z")
@@ -53,6 +58,14 @@ func (v nonEmpty) Set(text string) error {
 // repeatedValue is a repeatable string flag whose values may contain commas.
 func repeatedValue(field *[]string) pflag.Value {
 	return flagvalue.New("string", field, func(v string) ([]string, error) { return append(*field, v), nil })
+}
+
+// pathsValue is a repeatable flag that takes paths as the list prints them.
+func pathsValue(field *review.Paths) pflag.Value {
+	return flagvalue.New("paths", field, func(v string) (review.Paths, error) {
+		paths, err := review.ParsePaths(v)
+		return append(*field, paths...), err
+	})
 }
 
 // parseAgo parses a duration and subtracts it from the current time.

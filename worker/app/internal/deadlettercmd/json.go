@@ -34,6 +34,12 @@ type messageJSON struct {
 	First       journal.Action  `json:"firstAction"`
 	Notices     []string        `json:"notices,omitempty"`
 	Offers      []offerJSON     `json:"actions,omitempty"`
+
+	Session   string           `json:"session,omitempty"`
+	Overtaken review.Overtaken `json:"overtaken,omitempty"`
+	// DiffersOnlyAt is absent unless the paths are a conflict's whole difference.
+	DiffersOnlyAt review.Paths `json:"differsOnlyAt,omitempty"`
+
 	// Only show sets these. BodyB64 replaces Body if the body is not UTF-8.
 	Facts      []factJSON        `json:"facts,omitempty"`
 	Properties map[string]string `json:"properties,omitempty"`
@@ -86,9 +92,13 @@ func (s *Session) describe(item review.Item) messageJSON {
 		Attempt:     v.Attempt,
 		First:       v.First(),
 		Outcome:     v.Outcome,
+
+		Session:       m.SessionID(),
+		Overtaken:     item.Order.Overtaken,
+		DiffersOnlyAt: v.Difference.Paths,
 	}
 
-	for _, n := range review.Notices(m, s.Settings(), time.Now()) {
+	for _, n := range item.Notices(s.Settings(), time.Now()) {
 		out.Notices = append(out.Notices, n.Text)
 	}
 

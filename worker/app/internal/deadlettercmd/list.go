@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"iter"
 	"strings"
 	"time"
 
@@ -31,6 +32,10 @@ func newList(h Host) *cobra.Command {
 
 Each verdict is computed from the message, the store and the queue's settings. The exit code is 1 if
 the store could not be read for some messages.
+
+A dead letter is overtaken if an inbox record in its partition is of a later message. A resubmitted
+copy counts as a later message. A commit that has left no record, as with WithoutRecord, is not
+seen. If the records cannot tell, the note is order-unknown, and show and plan say why.
 
 The list of a partitioned queue or subscription can miss messages, and then has a warning. Resolve
 what it shows and list again, until the Azure portal counts no dead letters. No command reads the
@@ -70,7 +75,7 @@ transfer dead-letter queue, so use another Service Bus tool for that.`,
 
 	bindFilter(c.Flags(), &f)
 	cli.OutputFlag(c, &output, "table", "json", "csv")
-	c.Flags().Var(flagvalue.Enum(&by, review.ByVerdict, review.ByReason, review.ByAge), "group",
+	c.Flags().Var(flagvalue.Enum(&by, review.ByVerdict, review.ByReason, review.ByAge, review.ByDifference), "group",
 		"print counts by this attribute")
 	c.Flags().Var(flagvalue.Int(&limit, 0, flagvalue.MaxInt), "limit", "maximum number to list; 0 means no limit")
 	return c
@@ -91,8 +96,8 @@ type lister struct {
 }
 
 // each calls visit for every message up to the limit.
-func (l *lister) each(ctx context.Context, visit func(review.Item) error) error {
-	for item, err := range l.List(ctx, l.filter) {
+func (l *lister) each(items iter.Seq2[review.Item, error], visit func(review.Item) error) error {
+	for item, err := range items {
 		if err != nil {
 			return err
 		}
@@ -136,14 +141,14 @@ func (l *lister) table(ctx context.Context) error {
 	line := func(cells ...any) {
 		fmt.Fprintln(l.out, strings.TrimRight(fmt.Sprintf(listRow, cells...), " "))
 	}
-	err := l.each(ctx, func(item review.Item) error {
+	err := l.each(l.ListWithOrder(ctx, l.filter), func(item review.Item) error {
 		if l.listed == 1 {
 			line("SEQUENCE", "VERDICT", "REASON", "AGE", "MESSAGE ID", "SUBJECT", l.withPartition("PARTITION", "NOTES"))
 		}
 		m := item.DeadLetter
 		id, _ := m.MessageID()
 		var notes []review.NoticeKind
-		for _, n := range review.Notices(m, l.Settings(), l.now) {
+		for _, n := range item.Notices(l.Settings(), l.now) {
 			notes = append(notes, n.Kind)
 		}
 		line(m.Sequence, item.Verdict.State(), cli.Cell(m.Reason(), 26), cli.CompactAge(m.EnqueuedAt, l.now),
@@ -217,7 +222,7 @@ func (l *lister) total(ctx context.Context) error {
 // prints nothing, since an empty array would mean an empty queue.
 func (l *lister) json(ctx context.Context) error {
 	separator := "["
-	err := l.each(ctx, func(item review.Item) error {
+	err := l.each(l.ListWithOrder(ctx, l.filter), func(item review.Item) error {
 		text, err := json.Marshal(l.describe(item))
 		if err == nil {
 			_, err = fmt.Fprintf(l.out, "%s\n%s", separator, textfmt.VisibleJSON(text))
@@ -242,7 +247,7 @@ func (l *lister) csv(ctx context.Context) error {
 	out := csv.NewWriter(l.out)
 	err := out.Write(review.TableHeader())
 	if err == nil {
-		err = l.each(ctx, func(item review.Item) error { return out.Write(item.TableRow()) })
+		err = l.each(l.ListWithOrder(ctx, l.filter), func(item review.Item) error { return out.Write(item.TableRow()) })
 	}
 	out.Flush()
 	return cmp.Or(err, out.Error(), l.storeError())
@@ -270,8 +275,8 @@ func (l *lister) grouped(ctx context.Context, by review.Grouping, output string)
 
 // count fills the groups, reading the store only if verdicts are needed.
 func (l *lister) count(ctx context.Context, by review.Grouping) error {
-	if by == review.ByVerdict || by == review.ByKind || l.filter.NeedsVerdict() {
-		return cmp.Or(l.each(ctx, func(review.Item) error { return nil }), l.storeError())
+	if by == review.ByVerdict || by == review.ByKind || by == review.ByDifference || l.filter.NeedsVerdict() {
+		return cmp.Or(l.each(l.List(ctx, l.filter), func(review.Item) error { return nil }), l.storeError())
 	}
 	for message, err := range l.Messages(ctx, max(l.filter.FirstSequence, 1), l.filter.LastSequence) {
 		if err != nil {

@@ -38,7 +38,10 @@ so a message that Service Bus dead-lettered itself never counts as rejected.
 --action reprocess includes the verdict claim-unfinished. With --accept-warning, it also includes
 rejected messages, and claim-in-doubt if the program retries such claims. That can repeat a call.
 
-If a message that may still be applied is left out, so are the later ones of its session.`,
+If a message that may still be applied is left out, so are the later ones of its session.
+
+The summary counts overtaken dead letters, and groups discarded conflicts by their difference. With
+--overtaken no, or no,unknown, apply skips each message that has been overtaken since.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return h.withSession(c, func(ctx context.Context, s *Session) error {
 				ctx, release := h.Interruptible(ctx)
@@ -104,11 +107,11 @@ func (s *Session) describePlan(
 			return err
 		}
 		fmt.Fprintf(out, "%s\nThe plan is empty.\n", text)
-		if len(f.Reasons) > 0 {
+		if len(f.Reasons) > 0 && len(summary.Orders) == 0 {
 			fmt.Fprintln(out,
 				"Here --reason selects by dead-letter reason. Pass the reason for the action to apply.")
 		}
-		return nil
+		return writeBreakdowns(out, summary)
 	}
 
 	rows := [][]any{{"COUNT", "VERDICT", "ACTION", "REASON"}}
@@ -123,9 +126,15 @@ func (s *Session) describePlan(
 	if err := cli.WriteTable(out, rows); err != nil {
 		return err
 	}
+	if err := writeBreakdowns(out, summary); err != nil {
+		return err
+	}
 
 	if summary.Warning != "" {
 		fmt.Fprintf(out, "warning: %s\n", textfmt.Visible(summary.Warning))
+	}
+	if summary.Orders.AppliesLate() {
+		fmt.Fprintln(out, "To leave late messages out, make a plan with --overtaken no.")
 	}
 
 	fmt.Fprintf(out, "%d of %d dead letters are in the plan. Nothing was done.\n", summary.Steps, summary.Seen)
@@ -142,6 +151,32 @@ func (s *Session) describePlan(
 		return fmt.Errorf(
 			"%d of %d are left out because the store could not be read. Make another plan for these later",
 			summary.Unanswered, summary.Seen)
+	}
+
+	return nil
+}
+
+// writeBreakdowns prints the counts of discarded conflicts and of overtaken dead letters, if any.
+func writeBreakdowns(out io.Writer, summary review.PlanSummary) error {
+	conflicts := [][]any{{"COUNT", "FIRST", "DISCARDED CONFLICTS DIFFER AT"}}
+	for _, g := range summary.Discarded {
+		conflicts = append(conflicts, []any{g.Count, g.First, g.Name})
+	}
+
+	orders := [][]any{{"COUNT", "ACTION", "OVERTAKEN"}}
+	for _, c := range summary.Orders {
+		orders = append(orders, []any{c.Count, c.Treatment(), string(c.Overtaken) + ": " + c.Meaning()})
+	}
+
+	for _, rows := range [][][]any{conflicts, orders} {
+		if len(rows) == 1 {
+			continue
+		}
+
+		fmt.Fprintln(out)
+		if err := cli.WriteTable(out, rows); err != nil {
+			return err
+		}
 	}
 
 	return nil

@@ -171,13 +171,14 @@ func (s *Session) showVerdict(out io.Writer, item review.Item, others []int64) {
 		textfmt.Visible(v.Lead()))
 
 	notes := v.Caveats()
-	for _, n := range review.Notices(m, s.Settings(), time.Now()) {
+	for _, n := range item.Notices(s.Settings(), time.Now()) {
 		notes = append(notes, n.Text)
 	}
 	notes = append(notes, item.Comparison().Note)
 	if len(others) > 0 {
 		notes = append(notes, fmt.Sprintf(
-			"%d other dead letter(s) have this key and different content, starting with %d.", len(others), others[0]))
+			"The queue has %d other %s with this key and different content, starting with %d.",
+			len(others), textfmt.Plural(len(others), "dead letter"), others[0]))
 	}
 	for _, note := range notes {
 		writeNote(out, note)

@@ -74,6 +74,20 @@ func TestGet_OrderNumberShowsTheOrder(t *testing.T) {
 	})
 }
 
+func TestHandle_OrderIsNotTakenForAMessageWithItsNumber(t *testing.T) {
+	t.Parallel()
+
+	apptest.Test(t, program, func(t *testing.T, s *apptest.Service) {
+		s.WhenMessage(apptest.Message{ID: firstID, SessionID: "a", Body: valid}).ThenCommitted()
+		s.WhenMessage(apptest.Message{ID: "A1", SessionID: "b", Body: `{"orderId":"A1"}`}).
+			ThenDeadLettered("InvalidOrder")
+		require.Contains(t, s.Run("deadletter", "list"), "1 rejected")
+
+		s.WhenMessage(apptest.Message{ID: "A1", SessionID: "c", Body: different}).ThenCommitted()
+		s.ThenDocument("A1", valid)
+	}, "SERVICEBUS_SESSIONS=true")
+}
+
 // ship is a handler that a later release might add.
 func ship(ctx context.Context, m worker.Message, o order) (worker.Effects, error) {
 	doc, err := worker.Load[struct {

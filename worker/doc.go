@@ -41,7 +41,9 @@
 //   - To find documents in the message's partition, call [Query].
 //   - To apply only the newest of several events, call [Effects.SetVersion].
 //
-// With PostgreSQL, package pgstore gives the handler a transaction instead.
+// With PostgreSQL, package pgstore gives the handler a transaction instead. Handlers run
+// concurrently unless they share a declared partition, so SQL must lock the rows that it reads and
+// then writes.
 //
 // # Send messages
 //
@@ -64,8 +66,9 @@
 // Package app builds a complete program around a handler, package workerhttp serves handlers over
 // HTTP, and package apptest tests the program.
 //
-// To embed the worker in your own process instead, open a store with package cosmosstore and call
-// [New]:
+// A service that has its own main function calls app.NewWorker in place of its receive loop, which
+// also gives operators their commands. To connect the parts yourself, open a store with package
+// cosmosstore or pgstore, and call [New]:
 //
 //	broker := worker.NewBroker(func() (*azservicebus.Client, error) {
 //		return azservicebus.NewClient("shop.servicebus.windows.net", credential, nil)
@@ -102,10 +105,11 @@
 //
 //  1. At most Concurrency handlers run at a time, including any that ignored cancellation. Messages
 //     that wait for a retry or for settlement do not count.
-//  2. The worker requests only as many messages as it can start, so locks do not expire in a local
-//     buffer. It requests fewer if locks arrive nearly expired. It takes the messages in transit
-//     before it closes a receiver. Only if the connection fails or is too slow do they return when
-//     their locks expire, which costs a delivery.
+//  2. The worker requests the messages that it can start. While messages finish quickly, it also
+//     receives a few per slot ahead, unless [Config.DisableReceiveAhead] is set. It requests fewer
+//     if locks arrive nearly expired. It takes the messages in transit before it closes a receiver.
+//     Only if the connection fails or is too slow do they return when their locks expire, which
+//     costs a delivery.
 //  3. Locks are renewed halfway to expiry, by the monotonic clock, until settlement begins. A lost
 //     lock cancels the handler with [ErrLockLost]; after the commit it is harmless.
 //  4. A commit starts only if the lock will outlast it. Until its first commit, a process sends the

@@ -61,6 +61,15 @@ func TestLinks_DetectBrokenTargets(t *testing.T) {
 	}
 }
 
+func TestIndex_LinksEveryPage(t *testing.T) {
+	t.Parallel()
+
+	links := linksOf(t, "docs/README.md")
+	for _, page := range filesMatching(t, "docs/*/*.md") {
+		require.Contains(t, links, strings.TrimPrefix(page, "docs/"), "add the page to docs/README.md")
+	}
+}
+
 func TestSite_ListsEveryPage(t *testing.T) {
 	t.Parallel()
 

@@ -260,7 +260,7 @@ func TestLineage_AddsNothingToPlainCreate(t *testing.T) {
 	})
 }
 
-// The figures are those of docs/reference/formats.md.
+// Every copy of a record pays for these bytes.
 func TestLineage_StoredBytes(t *testing.T) {
 	t.Parallel()
 

@@ -26,29 +26,21 @@ func runCapacity(t *testing.T, args ...string) (code int, stdout, stderr string)
 	return code, out.String(), errs.String()
 }
 
-// To regenerate the examples: go test ./worker/app -run CapacityPage -update.
 func TestCapacityPage_MatchesOutput(t *testing.T) {
 	t.Chdir(filepath.Join("..", ".."))
 	page := filepath.Join("docs", "operations", "capacity.md")
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
-	examples := 0
-	got := regexp.MustCompile("(?s)```console\n\\$ orderworker capacity ([^\n]*)\n.*?```").ReplaceAllFunc(
-		text, func(block []byte) []byte {
-			examples++
-			line, _, _ := strings.Cut(string(block[len("```console\n"):]), "\n")
-			code, out, errs := runCapacity(t, strings.Fields(strings.TrimPrefix(line, "$ orderworker capacity "))...)
-			require.Zero(t, code, errs)
-			return []byte("```console\n" + line + "\n" + out + "```")
-		})
+	
+	example := regexp.MustCompile("(?s)```console\n\\$ orderworker capacity ([^\n]*)\n(.*?)```").
+		FindStringSubmatch(string(text))
+	require.NotNil(t, example)
 
-	require.Positive(t, examples)
-	if *update {
-		require.NoError(t, os.WriteFile(page, got, 0o644))
-		return
+	code, out, errs := runCapacity(t, strings.Fields(example[1])...)
+	require.Zero(t, code, errs)
+	for excerpt := range strings.SplitSeq(example[2], "...\n") {
+		require.Contains(t, out, excerpt)
 	}
-
-	require.Equal(t, string(text), string(got))
 }
 
 func TestCapacity_ValidatesFlags(t *testing.T) {

@@ -151,11 +151,23 @@ func recordInterface(t *testing.T, v version, dir string) {
 
 	lines := slices.Sorted(maps.Keys(surfaceOf(t, v, dir)))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "surface.txt"), []byte(strings.Join(lines, "\n")+"\n"), 0o644))
-	tool(t, "go", "-C", "../../tools", "run", "./apicheck", "record", string(v), filepath.Join(dir, "api.zip"))
+	recordAPI(t, v, dir)
 
 	// No program in cmd links pgstore, so the release's own test writes the database.
 	t.Setenv("POSTGRES_REQUIRED", "1")
 	tool(t, "go", "-C", filepath.Join(string(v), "tests", "compat"), "test", "-tags", "compat", "-count=1",
 		"-run", "^TestDumpPostgres$", ".", "-dump", filepath.Join(dir, dumpName))
 	require.FileExists(t, filepath.Join(dir, dumpName))
+}
+
+// recordAPI replaces the archive of the Go API. One is enough, because a release that is compatible
+// with the previous archive has every name in it.
+func recordAPI(t *testing.T, v version, dir string) {
+	previous, err := filepath.Glob(filepath.Join(filepath.Dir(dir), "*", "api.zip"))
+	require.NoError(t, err)
+	require.Len(t, previous, 1)
+
+	tool(t, "go", "-C", "../../tools", "run", "./apicheck", "check", string(v), previous[0])
+	tool(t, "go", "-C", "../../tools", "run", "./apicheck", "record", string(v), filepath.Join(dir, "api.zip"))
+	require.NoError(t, os.Remove(previous[0]))
 }

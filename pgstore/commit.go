@@ -53,13 +53,23 @@ func (s *Store) commit(ctx context.Context, c worker.Commit, t *transaction) (wo
 
 // insert sends one whole transaction. record holds the arguments of [writeRecord].
 func (s *Store) insert(ctx context.Context, c worker.Commit, t *transaction, record []any) error {
-	var b commitBatch
 	why := storeCall
+	if t != nil {
+		why = programQuery
+	}
+
+	conn, err := s.acquire(ctx, why)
+	if err != nil {
+		return err
+	}
+	defer conn.release()
+
+	var b commitBatch
 	if t == nil {
 		b.begin(ctx)
 	} else { // the handler's statements need the configured isolation level, and any partition lock
-		why = programQuery
 		b.Queue("BEGIN ISOLATION LEVEL " + string(s.opts.Isolation))
+		conn.guard.locks.queueListing(&b.Batch)
 		t.lockPartition(&b.Batch, func() { b.limit(ctx, selectShared) })
 	}
 
@@ -68,12 +78,6 @@ func (s *Store) insert(ctx context.Context, c worker.Commit, t *transaction, rec
 	if t != nil {
 		t.addQueued(&b)
 	}
-
-	conn, err := s.acquire(ctx, why)
-	if err != nil {
-		return err
-	}
-	defer conn.release()
 	return s.send(ctx, conn, &b)
 }
 

@@ -65,10 +65,7 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 	done, err := s.sendUndescribed(ctx, c, b.QueuedQueries[:undescribed])
 	if described := b.QueuedQueries[undescribed:]; err == nil && len(described) > 0 {
 		for _, statement := range described {
-			statement.Exec(func(pgconn.CommandTag) error {
-				done++
-				return nil
-			})
+			countSuccess(statement, &done)
 		}
 		err = c.sendAll(ctx, described)
 	}
@@ -78,6 +75,22 @@ func (s *Store) send(ctx context.Context, c conn, b *commitBatch) error {
 		return nil
 	}
 	return s.sendFailed(ctx, c, b, done, err)
+}
+
+// countSuccess makes a statement increment done if it succeeds, after any callback of its own.
+func countSuccess(statement *pgx.QueuedQuery, done *int) {
+	if statement.Fn == nil {
+		statement.Exec(func(pgconn.CommandTag) error { return nil })
+	}
+
+	read := statement.Fn
+	statement.Fn = func(results pgx.BatchResults) error {
+		err := read(results)
+		if err == nil {
+			*done++
+		}
+		return err
+	}
 }
 
 // sendUndescribed sends statements whose parameters need no description, and returns how many have

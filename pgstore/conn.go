@@ -26,8 +26,6 @@ type conn struct {
 
 	guard  *guard
 	events *serverEvents
-	// rollback is the statement that ends a failed transaction.
-	rollback string
 	// pinned is true for the [claimConn], which is always in a transaction.
 	pinned bool
 	// done is called once the connection is given up.
@@ -83,7 +81,7 @@ func (s *Store) acquire(ctx context.Context, why purpose) (conn, error) {
 
 // newConn calls done if it fails.
 func (s *Store) newConn(pooled *pgxpool.Conn, done func()) (conn, error) {
-	c := conn{Conn: pooled, guard: guardOf(pooled.Conn()), events: &serverEvents{}, rollback: "ROLLBACK", done: done}
+	c := conn{Conn: pooled, guard: guardOf(pooled.Conn()), events: &serverEvents{}, done: done}
 	if c.guard == nil {
 		done()
 		return conn{}, &worker.MisconfiguredError{
@@ -92,9 +90,7 @@ func (s *Store) newConn(pooled *pgxpool.Conn, done func()) (conn, error) {
 		}
 	}
 
-	if s.opts.Isolation != pgx.ReadCommitted {
-		c.rollback = rollbackAndUnlock
-	}
+	c.guard.locks.acquired()
 	c.pg().CustomData()[eventsKey] = c.events
 	return c, nil
 }
@@ -104,7 +100,7 @@ func (c conn) release() {
 	defer c.done()
 
 	if !c.pinned {
-		rollBack(c.pg(), c.rollback)
+		rollBack(c.pg(), c.guard.locks.rollback())
 		c.Release()
 	}
 }

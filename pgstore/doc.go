@@ -27,6 +27,9 @@
 // The store sets the isolation level and the durability of each transaction itself, whatever the
 // role's defaults. A handler may use SET LOCAL ROLE, which applies only to its own statements.
 //
+// A run that is rolled back frees the session advisory locks that it took. A lock that the program
+// has taken on connecting, or through [Store.Pool], stays.
+//
 // # Failed statements
 //
 // A handler may swallow an error, so the store decides from the state of the transaction. An error

@@ -24,6 +24,7 @@ type guard struct {
 	pg *pgconn.PgConn
 	// ending holds the names of the prepared statements that end a transaction.
 	ending map[string]bool
+	locks  sessionLocks
 
 	// armed is true while a handler has the connection.
 	armed atomic.Bool
@@ -88,6 +89,10 @@ func (g *guard) Write(p []byte) (int, error) {
 			return 0, errEndsTransaction
 		}
 		rest = rest[size:]
+	}
+
+	if g.armed.Load() {
+		g.locks.noteSent(p)
 	}
 	return g.Conn.Write(p)
 }

@@ -19,11 +19,18 @@ func Handler[T any](
 	handle func(ctx context.Context, tx pgx.Tx, m worker.Message, body T) (worker.Effects, error),
 ) worker.Handler {
 	return worker.Typed(func(ctx context.Context, m worker.Message, body T) (worker.Effects, error) {
-		tx, err := Tx(ctx, m)
+		t, err := transactionOf(ctx, m)
 		if err != nil {
 			return worker.Effects{}, err
 		}
-		return handle(ctx, tx, m, body)
+
+		tx, err := t.open(ctx)
+		if err != nil {
+			return worker.Effects{}, err
+		}
+
+		effects, err := handle(ctx, tx, m, body)
+		return effects, explain(t.session, err)
 	})
 }
 

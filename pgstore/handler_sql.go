@@ -5,9 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"log/slog"
-	"strings"
 	"sync/atomic"
 
 	"github.com/orderworker/orderworker/internal/oncestep"
@@ -32,6 +30,9 @@ import (
 // db.Begin makes a savepoint, and Commit only releases it. Nothing is stored until the worker
 // commits, and locks, SET LOCAL and deferred constraints last until then. A statement that fails
 // outside such a transaction fails the run, even if handle tolerates the error.
+//
+// A lock that handle releases itself, such as a [sync.Mutex], is therefore released before the
+// commit, and its next holder reads the old row. Use SELECT ... FOR UPDATE or pg_advisory_xact_lock.
 //
 // These mistakes store nothing, and dead-letter the message as InvalidEffects even if handle drops
 // the error:
@@ -84,7 +85,7 @@ func SQLHandler[T any](
 				slog.String("fix", "Writes through another pool can be repeated. Build the repositories on the "+
 					"handler's db; see docs/guides/sql.md."))
 		}
-		return effects, explainClosed(err)
+		return effects, explain(t.session, err)
 	})
 }
 
@@ -113,14 +114,6 @@ func (t *transaction) openSQL(ctx context.Context, stepRunning func() bool, used
 			return nil
 		},
 	}), nil
-}
-
-// explainClosed adds the fix to the error of a closed [sql.DB], which does not ask its driver.
-func explainClosed(err error) error {
-	if err == nil || !strings.Contains(err.Error(), "sql: database is closed") {
-		return err
-	}
-	return fmt.Errorf("%w. The *sql.DB of a handler lasts for one run: do not close it, or keep it for another", err)
 }
 
 // A sqlUse is what the calls of [SQLHandler] have done with a session.

@@ -40,10 +40,6 @@ func queuePartitionLock(b *pgx.Batch, level pgx.TxIsoLevel, key int64, limit fun
 	b.Queue(`SELECT pg_advisory_xact_lock($1), pg_advisory_unlock($1)`, key)
 }
 
-// rollbackAndUnlock ends a transaction that may have failed before the session handed over its
-// lock.
-const rollbackAndUnlock = `ROLLBACK AND CHAIN; SELECT pg_advisory_unlock_all(); ROLLBACK`
-
 // partitionQueues make transactions wait for their partition in the process. On the server each
 // would wait with a connection, and one busy partition could take them all.
 type partitionQueues struct {

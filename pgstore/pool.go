@@ -172,6 +172,7 @@ func (p *pool) TraceAcquireEnd(ctx context.Context, from *pgxpool.Pool, data pgx
 
 	if g := guardOf(data.Conn); g != nil {
 		g.share.Store(&done)
+		g.locks.mayHaveChanged.Store(true)
 		return
 	}
 	if isServerFull(data.Err) {

@@ -228,7 +228,7 @@ func (s *Store) find(ctx context.Context, id string) (found *worker.Record, err 
 			}
 
 			// A command that only looks needs no lock, and any other fails at its journal entry.
-			rollBack(c.pg(), c.rollback)
+			rollBack(c.pg(), c.guard.locks.rollback())
 			return c.transact(ctx, query(selectRecord))
 		})
 	}

@@ -98,6 +98,18 @@ func (s *session) noteMisuse(cause error) {
 	s.misuse = cause
 }
 
+// undoneFailure returns the latest error of the server if the handler has rolled it back with a
+// savepoint, and else nil.
+func (s *session) undoneFailure() *pgconn.PgError {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.owner != ownerHandler || s.busy > 0 || s.conn.pg().TxStatus() != statusOpen {
+		return nil
+	}
+	return s.conn.events.failure.Load()
+}
+
 // A connState is the condition in which a handler has left its connection.
 type connState struct {
 	busy, closed bool
@@ -195,7 +207,7 @@ func (s *session) close() {
 }
 
 func (s *session) retireTx() {
-	rollBack(s.conn.pg(), s.conn.rollback)
+	rollBack(s.conn.pg(), s.conn.guard.locks.rollback())
 
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
@@ -268,6 +280,8 @@ func (s *Store) judgeRun(state connState, e worker.Effects, err error) error {
 			"error, or use a savepoint: %w", described{pg})
 	case classOf(pg) == classIntegrity && (!hasCode(err, pg.Code) || !strings.Contains(err.Error(), pg.ConstraintName)):
 		return fmt.Errorf("%w: %w", err, described{pg}) // the worker and the operator need the constraint
+	case followsAbort(err):
+		return explainAbort(err, pg)
 	}
 	return err
 }

@@ -182,6 +182,7 @@ func (t *transaction) sendOpening(ctx context.Context, session *session) (hasKey
 
 	var b pgx.Batch
 	b.BeginTx(pgx.TxOptions{IsoLevel: s.opts.Isolation, CommitQuery: retireQuery})
+	session.conn.guard.locks.queueListing(&b)
 	t.lockPartition(&b, func() {
 		b.Queue(selectOpening, milliseconds(t.lockTimeout(ctx)), "0", milliseconds(time.Until(t.deadline)+idleMargin)).
 			Query(func(rows pgx.Rows) error {

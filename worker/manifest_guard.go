@@ -38,6 +38,7 @@ type manifestGuard struct {
 	registered       bool
 	creatingFirst    bool // it is creating the source's first generation, and has yet to log that
 	warnedOfExposure bool
+	warnedOfSharing  bool
 }
 
 func newManifestGuard(c Config, s Store, a *admission.Admitter) *manifestGuard {
@@ -269,5 +270,13 @@ func (g *manifestGuard) report(ctx context.Context) {
 		g.config.Logger.LogAttrs(ctx, slog.LevelWarn, "inbox records are inside documents that another source changes",
 			slog.String("detail", e.String()),
 			slog.String("fix", e.Fix()))
+	}
+
+	// The keys of a committer's requests are never those of messages.
+	if s, shared := g.log.Sharing(next); shared && !g.cannotConfirm && !g.warnedOfSharing {
+		g.warnedOfSharing = true
+		g.config.Logger.LogAttrs(ctx, slog.LevelWarn, "two sources share their keys",
+			slog.String("detail", s.String()),
+			slog.String("fix", s.Fix()))
 	}
 }

@@ -42,6 +42,9 @@ func (r *checkReport) checkManifest(ctx context.Context, store driver.Store) {
 	if e, ok := log.Exposure(next); ok {
 		r.addFinding(driver.Warning, "inbox records", e.Fix(), "%s", e)
 	}
+	if s, ok := log.Sharing(next); ok {
+		r.addFinding(driver.Warning, "consumer", s.Fix(), "%s", s)
+	}
 }
 
 // deadLetterSample is the number of dead letters that are searched for another container's name.

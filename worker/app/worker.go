@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.opentelemetry.io/otel"
 
+	"github.com/orderworker/orderworker/worker"
 	"github.com/orderworker/orderworker/worker/app/internal/cli"
 	"github.com/orderworker/orderworker/worker/app/internal/settings"
 )
@@ -40,6 +41,9 @@ type Worker struct {
 // "SERVICEBUS_QUEUE". It overrides the environment, even with an empty value. Any other setting is
 // read from the environment, as for [Main], but a variable that is not a setting is taken to be the
 // service's. It stops nothing, and gets a warning only if it nearly spells a WORKER_ setting.
+//
+// Set WORKER_CONCURRENCY to 1 to replace a loop that handled one message at a time. For several
+// queues, make one worker with [Program.Sources]: two workers of one program share their keys.
 func NewWorker(p Program, settings map[string]string) *Worker {
 	return &Worker{program: p, settings: maps.Clone(settings)}
 }
@@ -108,8 +112,10 @@ func (w *Worker) run(ctx context.Context, sys system) error {
 // Ready returns nil if the worker is running, reaches the broker and the store, and passes the
 // checks of [Env.Ready]. Otherwise the error names each problem, and holds no secret. It reports the
 // worker's present state without a request of its own, and is safe for concurrent use.
+// Failing messages and outages of the handler's dependencies do not count.
 //
-// Use it for readiness and not for liveness, because a restart does not cure an outage.
+// Do not use it for the readiness of a service that also serves requests, which would leave its
+// load balancer whenever the broker is down. Nor use it for liveness: a restart cures no outage.
 func (w *Worker) Ready(ctx context.Context) error {
 	running := w.running.Load()
 	if running == nil {
@@ -118,7 +124,10 @@ func (w *Worker) Ready(ctx context.Context) error {
 
 	var problems []error
 	for _, s := range *running {
-		for _, p := range append(s.worker.Health().Problems, s.env.problems(ctx)...) {
+		own := slices.DeleteFunc(s.worker.Health().Problems, func(p worker.Problem) bool {
+			return p.Part != "broker" && !stopsRequests(p)
+		})
+		for _, p := range append(own, s.env.problems(ctx)...) {
 			problems = append(problems, fmt.Errorf("%s: %s", strings.TrimSpace(s.name+" "+p.Part), p.Detail))
 		}
 	}

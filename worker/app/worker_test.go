@@ -241,6 +241,37 @@ func TestWorker_ReadyNamesFailedCheck(t *testing.T) {
 	require.EqualError(t, w.Ready(t.Context()), "provider: it does not answer")
 }
 
+// A logSignal is a log that records whether it has had a line with the text.
+type logSignal struct {
+	text string
+	seen atomic.Bool
+}
+
+func (l *logSignal) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte(l.text)) {
+		l.seen.Store(true)
+	}
+	return len(line), nil
+}
+
+func TestWorker_StaysReadyWhileDependencyIsDown(t *testing.T) {
+	t.Parallel()
+	outage := &logSignal{text: "event=" + string(worker.EventNotReady)}
+	p := storing("shop", "order", free)
+	p.LogHandler = slog.NewTextHandler(outage, nil)
+	p.Handler = worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
+		return worker.Effects{}, worker.Unavailable("mail", errors.New("it does not answer"))
+	})
+
+	env := apptest.Start(t, nil)
+	w := app.NewWorker(p, settingsOf(env))
+	runUntilReady(t, w)
+
+	env.Send("m1", `{"n":1}`)
+	require.Eventually(t, outage.seen.Load, time.Minute, 5*time.Millisecond)
+	require.NoError(t, w.Ready(t.Context()))
+}
+
 func TestWorker_StopsOnManifestConflict(t *testing.T) {
 	t.Parallel()
 	settings := settingsOf(apptest.Start(t, nil))

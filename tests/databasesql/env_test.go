@@ -1,6 +1,8 @@
 package databasesql
 
 import (
+	"context"
+	"database/sql"
 	"testing"
 	"time"
 
@@ -39,4 +41,18 @@ func number(t *testing.T, store *pgstore.Store, query string) (n int) {
 	t.Helper()
 	require.NoError(t, store.Pool().QueryRow(t.Context(), query).Scan(&n))
 	return n
+}
+
+// onDB returns a handler that calls f with the message's transaction.
+func onDB(f func(*sql.DB) error) worker.Handler {
+	return pgstore.SQLHandler(func(_ context.Context, db *sql.DB, _ worker.Message, _ struct{}) (worker.Effects, error) {
+		return worker.Effects{}, f(db)
+	})
+}
+
+// commit handles a message with f, which must succeed.
+func commit(t *testing.T, store *pgstore.Store, id string, f func(*sql.DB) error) {
+	t.Helper()
+	r := process(t, store, onDB(f), id, `{}`)
+	require.True(t, r.Committed(), r.Detail)
 }

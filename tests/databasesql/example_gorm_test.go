@@ -3,7 +3,9 @@ package databasesql
 import (
 	"context"
 	"database/sql"
+	"time"
 
+	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 
 	"github.com/orderworker/orderworker/pgstore"
@@ -22,4 +24,10 @@ func inMessage(ctx context.Context, orm *gorm.DB, db *sql.DB) *gorm.DB {
 	session.ConnPool = db
 	session.Statement.ConnPool = db
 	return session
+}
+
+// openInMessage returns a GORM that shares neither plugins nor statements with the service's.
+func openInMessage(db *sql.DB) (*gorm.DB, error) {
+	const never = 10 * 365 * 24 * time.Hour // with any other value, each statement cache leaks a goroutine
+	return gorm.Open(postgres.New(postgres.Config{Conn: db}), &gorm.Config{PrepareStmtTTL: never})
 }

@@ -31,7 +31,7 @@ const existing = `
 // SQLSTATE. A missing table partition, for example, has that of a violated check.
 func rejectRepeatedOrder(err error) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.ConstraintName == "invoices_order_id_key" {
-		return worker.Reject("AlreadyInvoiced", err)
+		return worker.Reject("AlreadyInvoiced", errors.New("the order already has an invoice"))
 	}
 	return err
 }

@@ -57,6 +57,7 @@ func newConsumer(cfg config) *app.Worker {
 		"COSMOS_CONTAINER":             cfg.container,
 		"SERVICEBUS_CONNECTION_STRING": cfg.busConnection,
 		"SERVICEBUS_QUEUE":             cfg.queue,
+		"WORKER_CONCURRENCY":           "1",
 	})
 }
 
@@ -98,7 +99,9 @@ func openContainer(cfg config) (*azcosmos.ContainerClient, error) {
 
 func routes(accounts *azcosmos.ContainerClient, consumer *app.Worker) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
+
+	// This is for monitoring. A readiness probe on it would stop the API whenever the broker is down.
+	mux.HandleFunc("GET /status/consumer", func(w http.ResponseWriter, r *http.Request) {
 		if err := consumer.Ready(r.Context()); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}

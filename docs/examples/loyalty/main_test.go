@@ -65,13 +65,13 @@ func TestLoyalty_ServesAndTakesCommands(t *testing.T) {
 			assert.Equal(t, body, response.Body.String())
 		}, time.Minute, 10*time.Millisecond)
 	}
-	require.Equal(t, http.StatusServiceUnavailable, get("/ready").Code)
+	require.Equal(t, http.StatusServiceUnavailable, get("/status/consumer").Code)
 
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	stopped := make(chan error, 1)
 	go func() { stopped <- serve(ctx, cfg, consumer) }()
-	await("/ready", http.StatusOK, "")
+	await("/status/consumer", http.StatusOK, "")
 
 	env.Send("m1", byAda)
 	env.Send("m2", byAda)

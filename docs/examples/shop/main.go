@@ -1,5 +1,10 @@
 // Command shop consumes an orders queue and a payments queue in one process, with separate
-// handlers.
+// handlers. To try it, start "go run ./cmd/devenv --config docs/examples/shop/queues.json", paste its
+// settings into a second terminal, and run:
+//
+//	export SHOP_PAYMENTS_SERVICEBUS_QUEUE=payments SHOP_PAYMENTS_WORKER_CONSUMER=payments
+//	go run ./docs/examples/shop run &
+//	echo '{"message_id":"1042","body":{"amount":40}}' | go run ./docs/examples/shop send --source shop-payments
 package main
 
 import (

@@ -69,8 +69,9 @@ func TestWarehouse_TakesOverFromLoop(t *testing.T) {
 	require.Error(t, <-stopped)
 	require.NoError(t, client.Close(t.Context()))
 
+	program := newService(db).program()
 	env.Run(program, "migrate")
-	env.Work(program)
+	env.Work(program, "--concurrency=1")
 	env.Send("c", chairs("1", 1))
 	env.Send("d", chairs("2", 3))
 	env.Send("e", chairs("2", 3))

@@ -22,6 +22,11 @@ import (
 
 type config struct{ databaseURL, busConnection, queue, address string }
 
+// A service holds the repositories, which its routes use on the service's own pool.
+type service struct{ stock repository }
+
+func newService(pool *sql.DB) service { return service{stock: newRepository(pool)} }
+
 func main() {
 	log := slog.New(slog.NewJSONHandler(os.Stderr, nil))
 	slog.SetDefault(log) //nolint:forbidigo // the worker logs there too
@@ -31,32 +36,37 @@ func main() {
 		cfg.address = "127.0.0.1:8000"
 	}
 
-	consumer := app.NewWorker(program, map[string]string{
+	pool, err := sql.Open("pgx", cfg.databaseURL)
+	if err != nil {
+		exit(log, err)
+	}
+	warehouse := newService(pool)
+
+	consumer := app.NewWorker(warehouse.program(), map[string]string{
 		"POSTGRES_URL":                 cfg.databaseURL,
 		"SERVICEBUS_CONNECTION_STRING": cfg.busConnection,
 		"SERVICEBUS_QUEUE":             cfg.queue,
+		"WORKER_CONCURRENCY":           "1",
 	})
 	if len(os.Args) > 1 && os.Args[1] == "worker" {
 		os.Exit(consumer.Command(context.Background(), "warehouse worker", os.Args[2:]))
 	}
 
-	if err := serve(cfg, consumer); err != nil {
-		log.LogAttrs(context.Background(), slog.LevelError, "stopped", slog.String("error", err.Error()))
-		os.Exit(1)
+	if err := errors.Join(serve(cfg, warehouse, consumer), pool.Close()); err != nil {
+		exit(log, err)
 	}
 }
 
-func serve(cfg config, consumer *app.Worker) error {
+func exit(log *slog.Logger, err error) {
+	log.LogAttrs(context.Background(), slog.LevelError, "stopped", slog.String("error", err.Error()))
+	os.Exit(1)
+}
+
+func serve(cfg config, warehouse service, consumer *app.Worker) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	db, err := sql.Open("pgx", cfg.databaseURL)
-	if err != nil {
-		return err
-	}
-	defer db.Close() //nolint:errcheck // the process is about to exit
-
-	server := &http.Server{Addr: cfg.address, Handler: routes(newRepository(db), consumer), ReadTimeout: time.Minute}
+	server := &http.Server{Addr: cfg.address, Handler: routes(warehouse.stock, consumer), ReadTimeout: time.Minute}
 
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return consumer.Run(ctx) })
@@ -75,7 +85,9 @@ func serve(cfg config, consumer *app.Worker) error {
 
 func routes(stock repository, consumer *app.Worker) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
+
+	// This is for monitoring. A readiness probe on it would stop the API whenever the broker is down.
+	mux.HandleFunc("GET /status/consumer", func(w http.ResponseWriter, r *http.Request) {
 		if err := consumer.Ready(r.Context()); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}

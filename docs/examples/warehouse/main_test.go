@@ -42,7 +42,13 @@ func TestMain(m *testing.M) {
 
 func TestWarehouse_ReservesEachOrderOnce(t *testing.T) {
 	t.Parallel()
-	apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+
+	pool, err := sql.Open("pgx", "")
+	require.NoError(t, err)
+	warehouse := newService(pool)
+	require.NoError(t, pool.Close()) // a repository that still uses it now fails
+
+	apptest.Test(t, warehouse.program(), func(_ *testing.T, s *apptest.Service) {
 		s.When("m1", "OrderPlaced", chairs("1", 6)).ThenCommitted()
 		s.When("m2", "OrderPlaced", chairs("1", 6)).ThenDuplicate()
 		s.When("m3", "OrderPlaced", chairs("2", 6)).ThenDeadLettered("NotInStock")
@@ -81,7 +87,8 @@ func TestWarehouse_ServesAndTakesCommands(t *testing.T) {
 	service := warehouse()
 	service.Stderr = &log
 	require.NoError(t, service.Start())
-	require.Eventually(t, func() bool { return get(address, "/ready") == "200 " }, time.Minute, 10*time.Millisecond)
+	consuming := func() bool { return get(address, "/status/consumer") == "200 " }
+	require.Eventually(t, consuming, time.Minute, 10*time.Millisecond)
 
 	env.Send("m1", chairs("1", 6))
 	env.Send("m2", chairs("1", 6))

@@ -28,7 +28,8 @@
 // role's defaults. A handler may use SET LOCAL ROLE, which applies only to its own statements.
 //
 // A run that is rolled back frees the session advisory locks that it took. A lock that the program
-// has taken on connecting, or through [Store.Pool], stays.
+// has taken on connecting, or through [Store.Pool], stays. In PgBouncer's transaction mode, clients
+// share their sessions, so no such lock can be relied on outside a transaction.
 //
 // # Failed statements
 //

@@ -178,7 +178,8 @@ func (c *callTrace) mayHaveArrived(err error) bool {
 		return mayHaveArrived(err)
 	}
 
-	return c.unanswered > 0 || !c.isConnecting(request) && mayHaveArrived(err)
+	failedAfterConnecting := !c.isConnecting(request) && mayHaveArrived(err)
+	return c.unanswered > 0 || failedAfterConnecting
 }
 
 // isConnecting reports whether a failed request is the one that has no connection yet. It may be

@@ -76,7 +76,9 @@ func (t *transaction) mayCallWithheld(res *result) bool {
 	_, outage := errors.AsType[*DependencyError](res.err)
 	waits := outage || res.cause == CauseRetryLater
 
-	return t.pipeline.config.Claim.OnExpired == TakeOver || t.retriedByOperator() && !waits
+	programAccepts := t.pipeline.config.Claim.OnExpired == TakeOver
+	operatorAccepts := t.retriedByOperator() && !waits
+	return programAccepts || operatorAccepts
 }
 
 func fixWithheld(withheld error) string {

@@ -27,7 +27,8 @@ func (f failure) withheld() bool { return errors.Is(f.err, ErrReplaced) || error
 // causes reports whether the handler's error passes the failure on. Only the error of a withheld
 // step has a text that cannot occur by chance.
 func (f failure) causes(err error) bool {
-	return errors.Is(err, f.err) || f.withheld() && strings.Contains(err.Error(), f.err.Error())
+	quoted := f.withheld() && strings.Contains(err.Error(), f.err.Error())
+	return errors.Is(err, f.err) || quoted
 }
 
 // Fail records that a step has returned an error, so that the next may be its fallback.

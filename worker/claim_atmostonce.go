@@ -37,6 +37,23 @@ import (
 //		return "", worker.Unavailable("payments", worker.NoEffect(err))
 //	}
 //
+// # A provider that keeps failing
+//
+// A [Worker] pauses a step of a route once its calls in doubt outnumber its successes by twice
+// [BreakerConfig.Failures]. A run that reaches the step is then discarded, whatever the handler does
+// with the error of Once, and begins no other step. Its message waits as it would after
+// [Unavailable]. Messages that do not need the step go on.
+//
+// Only probes make the call, one at a time. After one that ends in doubt, the next waits for a
+// quarter of the pause so far, between 5 seconds and 15 minutes. After a success the next follows
+// at once, and five in a row end the pause. A pause that returns within a minute goes on with twice
+// the wait, and needs twenty. [Worker.RetryNow] starts a probe early.
+//
+// A call does not count if its handler goes on to commit or rejects the message, or once a
+// Reconciler has found it done. If steps of many different names end in doubt, the route's steps
+// are paused together. Each replica counts for itself, and a restart forgets the count. Requests
+// and an operator's commands are never paused.
+//
 // # One call in each step
 //
 // The worker calls a step's function once, but cannot stop it from making two requests, and sees
@@ -69,7 +86,8 @@ func (c *callTrace) provesNoEffect(err error) bool {
 func (c *callTrace) neverConnected(err error) bool {
 	if e, ok := err.(*net.OpError); ok && refusedHandshake(e) {
 		// In TLS 1.3, the client has its connection before the server has checked its certificate.
-		return c.connections == 0 || c.connections == 1 && c.unanswered == 1
+		onlyTheRefusedOne := c.connections == 1 && c.unanswered == 1
+		return c.connections == 0 || onlyTheRefusedOne
 	}
 	if c.connections > 0 {
 		return false
@@ -81,8 +99,10 @@ func (c *callTrace) neverConnected(err error) bool {
 	case *net.OpError:
 		return failedToDial(e)
 	case *url.Error:
-		unsent := e.Op == "parse" || e.Err != nil && precedesRequest(e.Err)
-		return unsent || c.isConnecting(e) || c.connecting != "" && refusedTunnel(e)
+		invalidURL := e.Op == "parse"
+		failedBeforeRequest := e.Err != nil && precedesRequest(e.Err)
+		proxyRefused := c.connecting != "" && refusedTunnel(e)
+		return invalidURL || failedBeforeRequest || proxyRefused || c.isConnecting(e)
 	}
 	return false
 }
@@ -93,7 +113,11 @@ func everyBranch(err error, match func(error) bool) bool {
 		return false
 	}
 
+	if match(err) {
+		return true
+	}
+
 	wrapped := causes(err)
 	unmatched := func(cause error) bool { return !everyBranch(cause, match) }
-	return match(err) || len(wrapped) > 0 && !slices.ContainsFunc(wrapped, unmatched)
+	return len(wrapped) > 0 && !slices.ContainsFunc(wrapped, unmatched)
 }

@@ -132,7 +132,8 @@ func (r Record) PendingStep() string {
 // StepSkipped.
 //
 // In the second half of [Config.DrainTimeout], Once returns [ErrStopping] instead of calling fn.
-// The run is then discarded, and the next one continues after the completed steps.
+// The run is then discarded, and the next one continues after the completed steps. The same holds,
+// with another error, while the step is paused: see [AtMostOnce].
 //
 // The result is stored as JSON of at most [MaxOutcome] bytes, and every run gets the decoded value.
 // A message can have 16 steps. Outside a worker or pipeline, as in a unit test, Once just calls fn.
@@ -289,10 +290,12 @@ func (r *run) step(
 	}
 
 	// A nested step is part of a call that has already begun.
-	if supervise.Closed(r.drain.Halfway()) && oncestep.Name(ctx) == "" {
-		l.ledger.Undo(name)
-		r.stopped.Store(true)
-		return nil, ErrStopping
+	if oncestep.Name(ctx) == "" {
+		if err := r.enterStep(ctx, name); err != nil {
+			l.ledger.Undo(name)
+			return nil, err
+		}
+		defer r.stepGate.leave(l.ledger, name)
 	}
 
 	if r.turn != nil {
@@ -328,6 +331,15 @@ func (r *run) step(
 	l.ledger.Finish(name, result)
 	_, _ = l.save(ctx) // on failure, the next renewal or the release records it
 	return result, nil
+}
+
+// enterStep returns an error if a graceful stop or a pause keeps a step from beginning.
+func (r *run) enterStep(ctx context.Context, name string) error {
+	if supervise.Closed(r.drain.Halfway()) {
+		r.stopped.Store(true)
+		return ErrStopping
+	}
+	return r.stepGate.enter(ctx, r.observed().route, name)
 }
 
 // failureLeavesDoubt reports whether a step that has failed with err is in doubt.

@@ -10,6 +10,7 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/breaker"
 	"github.com/orderworker/orderworker/worker/internal/consumer"
 	"github.com/orderworker/orderworker/worker/internal/drain"
+	"github.com/orderworker/orderworker/worker/internal/waitlist"
 	"github.com/orderworker/orderworker/worker/reason"
 )
 
@@ -45,6 +46,8 @@ func (g openGate) Queue(ctx context.Context, ready <-chan struct{}) error { retu
 func (openGate) LikelyToFail() bool { return false }
 
 func (openGate) BeforeRun(context.Context) {}
+
+func (openGate) NewCaller() *waitlist.Caller { return nil }
 
 func (openGate) Drain() *drain.Drain { return nil }
 

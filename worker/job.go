@@ -21,6 +21,7 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/policy"
 	"github.com/orderworker/orderworker/worker/internal/receiver"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
+	"github.com/orderworker/orderworker/worker/internal/waitlist"
 )
 
 // A job is one delivery as package worker sees it. It implements [consumer.Job], which documents
@@ -121,7 +122,7 @@ func (j *job) Status() consumer.Status {
 		RetryAfter: r.retryAfter,
 		Applied:    r.applied(),
 		Recorded:   r.cause == CauseCommitted && !t.commit.WithoutRecord && !t.commit.ImpliedRecord,
-		Doubted:    r.downstreamInDoubt() && (t.pipeline.txs == nil || !violationOf(r.err).RulesOutOutage()),
+		Doubted:    j.doubtsRoute(),
 		Violation:  j.violation(),
 		Route:      t.route,
 		Runs:       t.runs,
@@ -137,7 +138,22 @@ func (j *job) Status() consumer.Status {
 	if e, ok := errors.AsType[*DependencyError](r.err); ok {
 		s.Dependency = cmp.Or(textfmt.Clip(e.Dependency, maxCodeLength), "unnamed")
 	}
+	if e, ok := errors.AsType[*waitlist.PausedError](r.err); ok {
+		s.Dependency = e.Dependency
+	}
 	return s
+}
+
+// doubtsRoute is [consumer.Status.Doubted].
+func (j *job) doubtsRoute() bool {
+	t := &j.t
+	if !t.result.downstreamInDoubt() {
+		return false
+	}
+
+	countedForStep := t.run != nil && t.run.doubtedStep
+	badRow := t.pipeline.txs != nil && violationOf(t.result.err).RulesOutOutage()
+	return !countedForStep && !badRow
 }
 
 func (j *job) Retrying() { j.observe(j.event(EventRetried)) }

@@ -80,7 +80,8 @@ type Retry struct {
 	Detail string `json:"detail,omitempty"`
 	// Route is the message type, if the handler is a [Router].
 	Route string `json:"route,omitempty"`
-	// Dependency is the name that the handler passed to [Unavailable].
+	// Dependency is the name that the handler passed to [Unavailable]. With the cause
+	// "handler_outage", it names a paused step: see [AtMostOnce].
 	Dependency string `json:"dependency,omitempty"`
 }
 
@@ -124,5 +125,6 @@ func (w *Worker) Retries() []Retry {
 }
 
 // RetryNow immediately retries the given messages, or all [Worker.Retries] if none are given. It
-// returns how many were waiting. The attempt counts like one that was due.
+// returns how many were waiting. The attempt counts like one that was due. Of the messages that wait
+// for a paused step, one is retried as a probe: see [AtMostOnce].
 func (w *Worker) RetryNow(sequenceNumbers ...int64) int { return w.consumer.Wake(sequenceNumbers...) }

@@ -39,6 +39,9 @@ type run struct {
 	// stopped is true once drain, which may be nil, has kept a step from beginning.
 	drain   *drain.Drain
 	stopped atomic.Bool
+	// stepGate may be nil. doubtedStep is true if it has counted a call of the finished run as in doubt.
+	stepGate    *stepGate
+	doubtedStep bool
 	// cached holds documents as the previous run in this partition committed them.
 	cached []Read
 	// pending holds documents as the group that invited this run would commit them.
@@ -132,7 +135,8 @@ func (r *run) failedReadCheck(err error) bool {
 
 	wasRead := hasRead(r.observed().reads, moved.Document)
 	handlersETag := r.change(moved.Document).ETag != ""
-	return r.tx != nil || wasRead && !handlersETag
+	addedByWorker := wasRead && !handlersETag
+	return r.tx != nil || addedByWorker
 }
 
 func findRead(reads []Read, id string) (Read, bool) {

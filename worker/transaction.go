@@ -68,6 +68,8 @@ type transaction struct {
 	turn *turn // the partition turn that is held, or nil
 	// drain is the graceful stop that runs observe, or nil.
 	drain *drain.Drain
+	// stepGate is that of the latest claim, or nil.
+	stepGate *stepGate
 	// beforeRun is [consumer.Gate.BeforeRun] for the current pass, or nil.
 	beforeRun func(context.Context)
 	// hadLateWrite is true once this process has had a write for the key that was in flight or got

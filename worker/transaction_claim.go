@@ -29,6 +29,8 @@ func (t *transaction) claim(ctx context.Context, g consumer.Gate) *result {
 		return nil
 	}
 
+	t.stepGate = newStepGate(t.pipeline.config.Claim, g)
+
 	if t.stage == stageClaimed { // left from an earlier pass
 		res := t.withStore(ctx, g, func(ctx context.Context) *result { return t.release(ctx, nil, t.ending(nil)) })
 		if res != nil {
@@ -111,7 +113,9 @@ func (t *transaction) takeOver(ctx context.Context, g consumer.Gate, judged *res
 	}
 
 	claim := t.claimAfter(*judged.outcome.Existing.Claim)
-	claim.WaitingSince = waitingSince(judged.outcome.Existing)
+	if !t.stepGate.resumed() { // a pause must not use up the retry period of a withheld step
+		claim.WaitingSince = waitingSince(judged.outcome.Existing)
+	}
 	t.beginClaim(claim, history)
 	res = t.withStore(ctx, g, t.acquire)
 
@@ -167,10 +171,12 @@ func (t *transaction) consultReconciler(ctx context.Context, r Reconciler, judge
 		res = nil
 	}
 	if res == nil {
+		t.stepGate.reconciled(t.route, expired.history().Steps, reconciled)
 		t.replaceClaim(expired.Claim, reconciled)
 		return steps.History{}, nil
 	}
 	if resume, ok := errors.AsType[*resumeError](res.err); ok {
+		t.stepGate.reconciled(t.route, expired.history().Steps, resume.history.Steps)
 		return resume.history, nil
 	}
 	if res.cause != CauseClaimExpired {
@@ -220,6 +226,7 @@ func (t *transaction) runClaimed(ctx context.Context) *result {
 	defer context.AfterFunc(l.lost, func() { cancel(ErrClaimLost) })()
 
 	res := t.callHandler(hctx, t.handler, nil)
+	t.run.doubtedStep = t.stepGate.end(l.ledger, res)
 	t.recordLeaseUsage()
 	if l.lost.Err() != nil { // the other attempt decides
 		t.dropClaim()

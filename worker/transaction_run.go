@@ -53,6 +53,13 @@ func (t *transaction) callHandler(ctx context.Context, h Handler, pending []Read
 	t.setRoute(seen.route)
 	t.commit.Reads = seen.reads
 
+	// Detour, pauses: if one has kept a Once step from beginning, whatever the handler returned.
+	if paused := r.stepGate.heldBy(); paused != nil && supervise.Stuck(r.err) == nil {
+		r.effects = Effects{}
+		r.err = paused
+		return &result{cause: CauseHandlerOutage, err: paused}
+	}
+
 	if res := t.finishTx(ctx, r); res != nil {
 		return res
 	}

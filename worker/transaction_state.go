@@ -139,6 +139,7 @@ func (t *transaction) beginRun(pending []Read) *run {
 		lease:      t.lease,
 		turn:       t.turn,
 		drain:      t.drain,
+		stepGate:   t.stepGate,
 		pending:    pending,
 		unkeyedRun: t.unkeyedRun,
 

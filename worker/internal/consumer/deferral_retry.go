@@ -40,6 +40,10 @@ func RetryDeferred(ctx context.Context, r *azservicebus.Receiver, sequenceNumber
 	}
 
 	note.Due = time.Now()
+	if note.Paused() {
+		note.ProbeRequested = note.Due
+	}
+
 	options := &azservicebus.DeferMessageOptions{PropertiesToModify: retryProperties(note)}
 	if err := r.DeferMessage(ctx, received[0], options); err != nil {
 		return fmt.Errorf("defer: %w", err)

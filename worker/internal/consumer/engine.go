@@ -10,6 +10,7 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/breaker"
 	"github.com/orderworker/orderworker/worker/internal/drain"
 	"github.com/orderworker/orderworker/worker/internal/policy"
+	"github.com/orderworker/orderworker/worker/internal/waitlist"
 )
 
 // The causes with which the consumer cancels the context of a [Job].
@@ -101,6 +102,8 @@ type Gate interface {
 	Sleep(ctx context.Context, d time.Duration) error
 	// LikelyToFail reports whether the job will probably fail, and so should let others go first.
 	LikelyToFail() bool
+	// NewCaller returns the pauses that the next run has to observe before its steps, or nil.
+	NewCaller() *waitlist.Caller
 	// Drain returns the graceful stop that a run has to observe between its steps, or nil.
 	Drain() *drain.Drain
 	// Cutoff returns a channel that is closed once shutdown forbids the job to begin a run.
@@ -126,14 +129,15 @@ type Status struct {
 	Err    error
 	// RetryAfter is the delay that the handler or the store requested.
 	RetryAfter time.Duration
-	// Dependency is the name of the dependency that the handler reported as unavailable, or "".
+	// Dependency is the name of the dependency that the handler reported as unavailable, that of
+	// the pause for which the message waits, or "".
 	Dependency string
 	// Applied is true if this delivery committed the message, and Recorded if the message is
 	// committed and a lookup is certain to find that.
 	Applied  bool
 	Recorded bool
 	// Doubted is true if the message's claim is in doubt and needs an operator, after a failure
-	// that a downstream outage may have caused.
+	// that a downstream outage may have caused, and that the pause of no step has counted.
 	Doubted bool
 	// Violation is the kind of constraint on which the pass failed, if any.
 	Violation policy.Violation

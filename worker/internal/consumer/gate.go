@@ -12,6 +12,7 @@ import (
 	"github.com/orderworker/orderworker/worker/internal/flow"
 	"github.com/orderworker/orderworker/worker/internal/policy"
 	"github.com/orderworker/orderworker/worker/internal/supervise"
+	"github.com/orderworker/orderworker/worker/internal/waitlist"
 )
 
 // This file implements [Gate] for a delivery. The transaction calls these methods during a pass, so
@@ -19,11 +20,14 @@ import (
 
 var errRoutePaused = errors.New("worker: the route is paused because its failures leave claims in doubt")
 
-// Handler implements [Gate]. It runs step within the rate limit, unless the route is paused or
-// shutdown forbids it.
+// Handler implements [Gate]. It runs step within the rate limit, unless a pause or shutdown forbids
+// it.
 func (d *delivery) Handler(ctx context.Context, step func()) error {
 	if s := d.job.Status(); !s.Claimed && d.c.waiting.Paused(s.Route, d.sequence) {
 		return &NotStarted{Cause: policy.CauseHandlerOutage, Err: errRoutePaused}
+	}
+	if paused := d.c.waiting.StillPaused(d.note); paused != nil && !d.job.Status().Claimed {
+		return &NotStarted{Cause: policy.CauseHandlerOutage, Err: paused}
 	}
 	if err := d.slotForRun(ctx); err != nil {
 		return err
@@ -83,6 +87,9 @@ func (d *delivery) Queue(ctx context.Context, ready <-chan struct{}) error {
 
 // BeforeRun implements [Gate].
 func (d *delivery) BeforeRun(ctx context.Context) { d.crashes.running(ctx) }
+
+// NewCaller implements [Gate].
+func (d *delivery) NewCaller() *waitlist.Caller { return d.c.waiting.NewCaller(d.note) }
 
 // Drain implements [Gate].
 func (d *delivery) Drain() *drain.Drain { return d.c.drain }

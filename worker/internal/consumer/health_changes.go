@@ -92,12 +92,12 @@ func (h *health) outageChanged(c waitlist.Change) {
 		delete(h.outages, c.Scope)
 		h.observe(Event{Kind: EventHandlerRecovered, Reason: name, Duration: c.Lasted})
 	} else {
-		h.outages[c.Scope] = describeOutage(c.Scope) + ". " + c.Detail
+		h.outages[c.Scope] = describeOutage(c) + ". " + c.Detail
 		h.observe(Event{
 			Kind:   EventHandlerOutage,
 			Cause:  policy.CauseHandlerOutage,
 			Reason: name,
-			Detail: describeOutage(c.Scope),
+			Detail: describeOutage(c),
 			Err:    errors.New(c.Detail),
 		})
 	}
@@ -120,9 +120,12 @@ func (h *health) outageChanged(c waitlist.Change) {
 	h.setCause(partHandler, cause, textfmt.Clip(all, maxDetail))
 }
 
-func describeOutage(s waitlist.Scope) string {
+func describeOutage(c waitlist.Change) string {
 	const suspected = " keeps failing, which suggests a downstream outage. Failed messages wait for up to a day"
-	switch {
+	switch s := c.Scope; {
+	case c.Paused:
+		return fmt.Sprintf("%q is paused, because its calls keep ending in doubt. Messages that need it wait until "+
+			"its probes succeed; see docs/operations/claims.md", s.Dependency)
 	case s.Dependency != "":
 		return fmt.Sprintf("dependency %q is unavailable. Its messages wait until it recovers", s.Dependency)
 	case s.Route != "":

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
@@ -67,6 +68,7 @@ func (d *delivery) recordFailure(s Status) {
 	}
 
 	n.LastFailure = d.c.waiting.Now()
+	n.ProbeRequested = time.Time{}
 	failedOtherwiseBefore := n.Diagnosis != "" || n.Cause != s.Cause.String()
 	if s.Violation.RulesOutOutage() && failedOtherwiseBefore {
 		n.FirstFailure = n.LastFailure // an earlier outage must not use up the time for a violation

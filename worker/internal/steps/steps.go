@@ -319,6 +319,18 @@ func (l *Ledger) Step(name string) (step Step) {
 	return step
 }
 
+// LeftDoubt reports whether a step, or one that its function has begun, is pending.
+func (l *Ledger) LeftDoubt(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	inside := map[string]bool{}
+	l.markWithNested(inside, name)
+	return slices.ContainsFunc(l.history.Steps, func(s Step) bool {
+		return s.Pending() && (inside[s.Name] || inside[s.Within])
+	})
+}
+
 // MarkReceived records that the run has decoded a step's result.
 func (l *Ledger) MarkReceived(name string) { l.update(name, func(s *Step) { *s = s.Bare() }) }
 

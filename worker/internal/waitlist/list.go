@@ -24,8 +24,11 @@
 // woken. For a reported outage, that is a run that returns effects, Ignore or Reject; for a
 // suspected one, it is a commit. Each message is also retried when its own due time comes.
 //
-// A failure that leaves a claim in doubt counts towards an outage too. Each such message needs an
-// operator, so the route is then paused, and runs only one probe every costlyProbeWait.
+// # Calls in doubt
+//
+// A message whose claim is in doubt needs an operator, so an outage must reach few of them. Under
+// worker.AtMostOnce, the failing step has a [pause]. Any other failure that dead-letters a claim in
+// doubt counts towards an outage of its route, which then runs only one probe every costlyProbeWait.
 //
 // # Reporting
 //
@@ -119,6 +122,7 @@ type List struct {
 	entries      map[int64]*entry
 	due          dueQueue
 	groups       map[Scope]*group
+	pauses       map[Scope]*pause
 	successes    map[Scope]time.Time    // when the latest successful run began
 	failingKinds map[string]failingKind // by kind
 	clock        time.Time
@@ -133,6 +137,7 @@ func New(c Config) *List {
 		ready:        make(chan struct{}, 1),
 		entries:      map[int64]*entry{},
 		groups:       map[Scope]*group{},
+		pauses:       map[Scope]*pause{},
 		successes:    map[Scope]time.Time{},
 		failingKinds: map[string]failingKind{},
 	}
@@ -148,6 +153,9 @@ func (l *List) Close() {
 	}
 	for _, g := range l.groups {
 		g.stop()
+	}
+	for _, p := range l.pauses {
+		p.stop()
 	}
 }
 
@@ -175,6 +183,10 @@ func (l *List) Now() time.Time {
 	l.mu.Lock()
 	defer l.unlock()
 
+	return l.nowLocked()
+}
+
+func (l *List) nowLocked() time.Time {
 	now := time.Now().UTC()
 	if !now.After(l.clock) {
 		now = l.clock.Add(time.Nanosecond)
@@ -445,15 +457,27 @@ func (l *List) removeLocked(e *entry) {
 }
 
 // Wake retries the given messages now, or all if none are given. It returns how many were waiting.
+// Of those that wait for a pause, it wakes one as a probe.
 func (l *List) Wake(sequences ...int64) int {
 	l.mu.Lock()
 	defer l.unlock()
 
 	n := 0
+	probed := map[*pause]bool{}
 	for _, e := range l.entries {
-		if e.state != running && (len(sequences) == 0 || slices.Contains(sequences, e.Sequence)) {
+		selected := len(sequences) == 0 || slices.Contains(sequences, e.Sequence)
+		if e.state == running || !selected {
+			continue
+		}
+
+		n++
+		switch p := l.pauses[e.scope()]; {
+		case !p.active():
 			l.wakeLocked(e)
-			n++
+		case !probed[p]:
+			probed[p] = true
+			p.allowProbe()
+			l.wakeLocked(e)
 		}
 	}
 	return n

@@ -33,7 +33,13 @@ type Note struct {
 	Diagnosis    Diagnosis `json:"blame,omitempty"`
 	// Delivery is the delivery count with which the message was abandoned or deferred.
 	Delivery uint32 `json:"delivery,omitempty"`
+	// ProbeRequested is when an operator asked that this deferred message probe its pause.
+	ProbeRequested time.Time `json:"probeRequested,omitzero"`
 }
+
+// Paused reports whether the message waits for the pause of a step. A handler that names a
+// dependency has failed, and so has another cause.
+func (n Note) Paused() bool { return n.Dependency != "" && n.Cause == "handler_outage" }
 
 // maxNoteBytes is well above any note that a worker writes.
 const maxNoteBytes = 8 << 10

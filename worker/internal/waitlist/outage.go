@@ -21,6 +21,8 @@ type Change struct {
 	// Ended is true if the scope works again or none of its messages are left.
 	Ended  bool
 	Lasted time.Duration
+	// Paused is true if the outage is the pause of a step.
+	Paused bool
 	// Detail is the error text of the failure that started the outage.
 	Detail string
 }
@@ -151,7 +153,7 @@ func (l *List) startLocked(g *group, detail string) {
 func (l *List) reportLocked(g *group) {
 	if !g.reported && (g.doubts > 0 || !time.Now().Before(g.reportAt)) {
 		g.reported = true
-		l.changes = append(l.changes, Change{Scope: g.scope, Detail: g.detail})
+		l.changes = append(l.changes, Change{Scope: g.scope, Paused: l.pauses[g.scope].active(), Detail: g.detail})
 	}
 }
 
@@ -163,7 +165,7 @@ func (l *List) reportEndLocked(g *group) {
 }
 
 func (l *List) endIfEmptyLocked(g *group) {
-	if len(g.members)+g.doubts > 0 {
+	if len(g.members)+g.doubts > 0 || l.pauses[g.scope].holds() {
 		return
 	}
 
@@ -178,6 +180,12 @@ func (l *List) Succeeded(s Scope, began time.Time) {
 	l.mu.Lock()
 	defer l.unlock()
 
+	if !l.pauses[s].active() { // the run may have made no call
+		l.succeededLocked(s, began)
+	}
+}
+
+func (l *List) succeededLocked(s Scope, began time.Time) {
 	if !began.After(l.successes[s]) {
 		return
 	}
@@ -243,6 +251,12 @@ func (l *List) probe(g *group) {
 	if !g.down() {
 		return
 	}
+	if p := l.pauses[g.scope]; p.active() { // it chooses its own probes
+		l.reportLocked(g)
+		p.timer.Reset(0) // the timer rests while the pause has no group
+		g.timer.Reset(reportAfter)
+		return
+	}
 	if len(g.members) == 0 {
 		g.doubts = 0
 		l.endIfEmptyLocked(g)
@@ -291,9 +305,7 @@ func (g *group) nextProbe(waitBeforeProbe func(uint32) time.Duration) *entry {
 		case e.Diagnosis != Outage: // it has retries of its own
 		case e.state == locked && (oldest == nil || e.LastFailure.Before(oldest.LastFailure)):
 			oldest = e
-		case e.state != deferred:
-		case waitBeforeProbe != nil && waitBeforeProbe(e.Deliveries) > max(time.Since(e.LastFailure), 0):
-			// It has too few deliveries left to probe again so soon.
+		case e.state != deferred, !e.affordsProbe(waitBeforeProbe):
 		case freshest == nil || e.Deliveries+e.misses < freshest.Deliveries+freshest.misses:
 			freshest = e
 		}
@@ -303,4 +315,9 @@ func (g *group) nextProbe(waitBeforeProbe func(uint32) time.Duration) *entry {
 		return freshest
 	}
 	return oldest
+}
+
+// affordsProbe reports whether a deferred message has enough deliveries left to probe again so soon.
+func (e *entry) affordsProbe(waitBeforeProbe func(uint32) time.Duration) bool {
+	return waitBeforeProbe == nil || waitBeforeProbe(e.Deliveries) <= max(time.Since(e.LastFailure), 0)
 }

@@ -31,7 +31,7 @@ func TestCapacityPage_MatchesOutput(t *testing.T) {
 	page := filepath.Join("docs", "operations", "capacity.md")
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
-	
+
 	example := regexp.MustCompile("(?s)```console\n\\$ orderworker capacity ([^\n]*)\n(.*?)```").
 		FindStringSubmatch(string(text))
 	require.NotNil(t, example)

@@ -27,7 +27,7 @@ func TestDeadletter_ShowsPartitionsSubjectsAndWaitingSessions(t *testing.T) {
 
 	rows, err := csv.NewReader(strings.NewReader(d.ok("list", "-o", "csv"))).ReadAll()
 	require.NoError(t, err)
-	require.Equal(t, []string{"description", "subject", "overtaken", "difference"}, rows[0][5:])
+	require.Equal(t, []string{"description", "subject", "overtaken", "difference", "partition", "attempt"}, rows[0][5:])
 	require.Equal(t, "'=1+1", rows[2][6])
 
 	code, stdout, stderr := d.run("reprocess", "2", "1", "--reason", "test")

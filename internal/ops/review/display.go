@@ -129,6 +129,7 @@ func (i Item) Properties() (facts []queue.Fact) {
 func TableHeader() []string {
 	return []string{
 		"sequence", "message id", "verdict", "reason", "came in", "description", "subject", "overtaken", "difference",
+		"partition", "attempt",
 	}
 }
 
@@ -137,6 +138,11 @@ func (i Item) TableRow() []string {
 	m, enqueued := i.DeadLetter, ""
 	if !m.EnqueuedAt.IsZero() {
 		enqueued = m.EnqueuedAt.UTC().Format(time.RFC3339)
+	}
+
+	attempt := ""
+	if i.Verdict.Attempt > 0 {
+		attempt = strconv.Itoa(i.Verdict.Attempt)
 	}
 
 	id, _ := m.MessageID()
@@ -150,5 +156,7 @@ func (i Item) TableRow() []string {
 		textfmt.Cell(i.Subject()),
 		string(i.Order.Overtaken),
 		textfmt.Cell(i.Verdict.Difference.String()),
+		textfmt.Cell(i.PartitionValue()),
+		attempt,
 	}
 }

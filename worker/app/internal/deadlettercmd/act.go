@@ -1,6 +1,7 @@
 package deadlettercmd
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -91,7 +92,7 @@ commits its data. For any other handler, only the inbox record is stored. If sev
 doubt, the handler continues after the last finding.
 
 An outcome that does not fit the step's result type is refused; show prints the expected shape.
-Members that you omit are zero or false.
+Members that you omit are zero or false. With several sequence numbers, all get the same outcome.
 
 If the program has a reconciler or uses TakeOver, reprocess also works without a finding. Without a
 reconciler, TakeOver then makes the call again.`,
@@ -127,6 +128,10 @@ func newAct(h Host, a journal.Action) *cobra.Command {
 				}
 				choice.Resolution.Step = step
 				choice.Resolution.Attempt = attempt
+			}
+			if choice.Resolution.Done && len(numbers) > 1 {
+				fmt.Fprintf(h.Stderr, "Warning: --as done stores the same outcome in all %d messages. If each call has its "+
+					"own result, such as a charge ID, resolve them one at a time.\n", len(numbers))
 			}
 
 			for _, n := range slices.Sorted(maps.Keys(numbers)) {

@@ -80,33 +80,36 @@ func (q Queue) List(ctx context.Context, limit int) ([]worker.Retry, error) {
 }
 
 // RetryNow implements [Source].
-func (q Queue) RetryNow(ctx context.Context, sequences []int64) (int, error) {
-	if len(sequences) == 0 {
-		found, err := q.List(ctx, math.MaxInt)
-		if err != nil {
-			return 0, err
-		}
-		for _, r := range found {
-			sequences = append(sequences, r.SequenceNumber)
-		}
+func (q Queue) RetryNow(ctx context.Context, sequences []int64) (Woken, error) {
+	selected, err := q.selected(ctx, sequences)
+	if err != nil {
+		return Woken{}, err
 	}
 
-	woken := 0
-	err := q.withReceiver(func(r *azservicebus.Receiver) error {
+	var woken Woken
+	err = q.withReceiver(func(r *azservicebus.Receiver) error {
 		var failures []error
-		for _, sequence := range sequences {
+		for _, m := range selected {
+			// Its step has a probe, so making it due would only spend its deliveries.
+			if woken.Paused[m.Dependency] > 0 {
+				woken.Messages++
+				woken.noteWait(m)
+				continue
+			}
+
 			ctx, cancel := context.WithTimeout(ctx, q.Timeout)
-			err := worker.RetryDeferred(ctx, r, sequence, q.MaxDeliveries)
+			err := worker.RetryDeferred(ctx, r, m.SequenceNumber, q.MaxDeliveries)
 			interrupted := ctx.Err() != nil
 			cancel()
 
 			switch {
 			case err == nil:
-				woken++
+				woken.Messages++
+				woken.noteWait(m)
 			case interrupted:
 				return q.Explain(err)
 			default:
-				failures = append(failures, fmt.Errorf("message %d: %w", sequence, err))
+				failures = append(failures, fmt.Errorf("message %d: %w", m.SequenceNumber, err))
 			}
 		}
 
@@ -118,4 +121,31 @@ func (q Queue) RetryNow(ctx context.Context, sequences []int64) (int, error) {
 	})
 
 	return woken, err
+}
+
+// selected returns the given messages, or all deferred ones if there are none. One that is not
+// waiting has only its sequence number.
+func (q Queue) selected(ctx context.Context, sequences []int64) ([]worker.Retry, error) {
+	if len(sequences) == 0 {
+		return q.List(ctx, math.MaxInt)
+	}
+
+	selected := make([]worker.Retry, len(sequences))
+	err := q.withReceiver(func(r *azservicebus.Receiver) error {
+		for i, sequence := range sequences {
+			ctx, cancel := context.WithTimeout(ctx, q.Timeout)
+			page, err := r.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: &sequence})
+			cancel()
+			if err != nil {
+				return q.Explain(err)
+			}
+
+			if len(page) > 0 {
+				selected[i], _ = worker.RetryOf(sequence, page[0].ApplicationProperties)
+			}
+			selected[i].SequenceNumber = sequence
+		}
+		return nil
+	})
+	return selected, err
 }

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -42,15 +44,28 @@ func (r Replica) List(ctx context.Context, limit int) ([]worker.Retry, error) {
 }
 
 // RetryNow implements [Source].
-func (r Replica) RetryNow(ctx context.Context, sequences []int64) (int, error) {
+func (r Replica) RetryNow(ctx context.Context, sequences []int64) (Woken, error) {
+	waiting, err := r.List(ctx, math.MaxInt)
+	if err != nil {
+		return Woken{}, err
+	}
+
 	query := url.Values{}
 	for _, n := range sequences {
 		query.Add("sequence", strconv.FormatInt(n, 10))
 	}
 
-	var woken int
-	err := r.call(ctx, http.MethodPost, query, &woken)
-	return woken, err
+	var woken Woken
+	if err := r.call(ctx, http.MethodPost, query, &woken.Messages); err != nil {
+		return Woken{}, err
+	}
+
+	for _, m := range waiting {
+		if len(sequences) == 0 || slices.Contains(sequences, m.SequenceNumber) {
+			woken.noteWait(m)
+		}
+	}
+	return woken, nil
 }
 
 func (r Replica) call(ctx context.Context, method string, query url.Values, result any) error {

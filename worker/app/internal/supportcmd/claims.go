@@ -258,8 +258,8 @@ If the key is committed, the finding only ends its listing, and needs no --outco
 response to repeats stay as they are. Any compensation, such as a refund, is yours to make.
 
 Exit codes: 0 success, 1 refused or failed, 2 invalid settings or arguments, 4 the key has no claim.`,
-		Example: h.ExpandName(`  {program} claims resolve 7f3c --caller web --as not-done --reason "provider: not charged"
-  {program} claims resolve 7f3c --caller web --as done --outcome ch_1 --reason "charged"`),
+		Example: h.ExpandName(`  {program} claims resolve 7f3c --caller web --attempt 1 --as not-done --reason "no charge"
+  {program} claims resolve 7f3c --caller web --attempt 1 --as done --outcome ch_1 --reason "charged"`),
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.query.Value = args[0]

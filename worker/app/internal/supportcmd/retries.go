@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -87,7 +89,7 @@ func writeRetries(out io.Writer, found []worker.Retry) error {
 			cli.CompactAge(r.FirstFailure, time.Now()),
 			dueText(r),
 			cli.Cell(r.Cause, 20),
-			cli.Cell(cmp.Or(r.Dependency, "-"), 20),
+			cli.Cell(cmp.Or(r.Dependency, "-"), 40),
 			cli.Cell(r.Detail, 80),
 		})
 	}
@@ -114,6 +116,9 @@ Without --local, the command moves the due time in the queue, which spends one d
 workers pick the messages up with their next scan. It refuses a message that has only two deliveries
 left. With --local it spends none.
 
+Of the messages that wait for a paused step, one is retried as a probe. If the provider still fails,
+its call is in doubt too.
+
 Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid settings or arguments.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
@@ -130,9 +135,10 @@ Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid s
 				return err
 			}
 
-			n, err := source.RetryNow(c.Context(), sequences)
-			fmt.Fprintf(h.Stdout, "%s now due for a retry.\n", textfmt.Count(n, "message"))
-			if err == nil && n < len(sequences) {
+			woken, err := source.RetryNow(c.Context(), sequences)
+			_, queue := source.(retries.Queue)
+			writeWoken(h, woken, queue)
+			if err == nil && woken.Messages < len(sequences) {
 				return errors.New("some of the messages are not waiting on this replica")
 			}
 
@@ -142,4 +148,27 @@ Exit codes: 0 on success, 1 if any message could not be retried, 2 for invalid s
 
 	c.Flags().BoolVar(&all, "all", false, "retry every waiting message")
 	return c
+}
+
+// writeWoken says how many messages are due, and whether a probe starts.
+func writeWoken(h Host, woken retries.Woken, queue bool) {
+	fmt.Fprintf(h.Stdout, "%s now due for a retry.\n", textfmt.Count(woken.Due(), "message"))
+
+	when := "now"
+	if queue {
+		when = "with a worker's next scan, which can take minutes"
+	}
+	for _, name := range slices.Sorted(maps.Keys(woken.Paused)) {
+		fmt.Fprintf(h.Stderr, "%q is paused. A probe starts %s. The other messages follow if the provider works.\n",
+			name, when)
+	}
+
+	switch {
+	case woken.RouteOutage:
+		fmt.Fprintln(h.Stderr, "If a whole route is paused for claims in doubt, no probe of it was started. "+
+			"It probes every five minutes, and a restart ends its pause.")
+	case queue && woken.Messages == 0:
+		fmt.Fprintln(h.Stderr, "Nothing was retried, and no probe was started. "+
+			"For messages that a replica keeps locked, use --local.")
+	}
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/orderworker/orderworker/worker"
 )
 
-// client follows no redirect, which could turn the POST into a GET that succeeds.
+// client sends each request once. On a reused connection that drops, net/http would repeat a GET or a
+// request with an Idempotency-Key. A redirect could turn the POST into a GET that succeeds.
 var client = &http.Client{
 	Timeout:       10 * time.Second,
+	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
 
@@ -35,7 +37,6 @@ func (p provider) charge(ctx context.Context, key string, pay payment) (receipt,
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Idempotency-Key", key)
-	req.GetBody = nil // otherwise net/http repeats a request with that header if its connection drops
 
 	resp, err := client.Do(req)
 	if err != nil {
@@ -43,16 +44,19 @@ func (p provider) charge(ctx context.Context, key string, pay payment) (receipt,
 	}
 	defer resp.Body.Close()
 
+	failure := fmt.Errorf("the provider responded with status %d", resp.StatusCode)
 	switch resp.StatusCode {
 	case http.StatusCreated, http.StatusOK:
 		id, err := readID(resp)
 		return receipt{Charge: id}, err
 	case http.StatusPaymentRequired:
 		return receipt{Declined: true}, nil
-	case http.StatusUnauthorized, http.StatusTooManyRequests:
-		return receipt{}, worker.NoEffect(fmt.Errorf("the provider turned the charge away with %d", resp.StatusCode))
+	case http.StatusBadRequest, http.StatusUnprocessableEntity: // only this request is at fault
+		return receipt{}, worker.Reject("InvalidCharge", worker.NoEffect(failure))
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests:
+		return receipt{}, worker.Unavailable("provider", worker.NoEffect(failure))
 	}
-	return receipt{}, fmt.Errorf("the provider returned %d", resp.StatusCode)
+	return receipt{}, failure // in doubt
 }
 
 // find returns the id of the charge with this key, or "".

@@ -35,8 +35,9 @@ func (p *slowProvider) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func useProvider(t *testing.T, p *slowProvider) {
+	original := client.Transport
 	client.Transport = p
-	t.Cleanup(func() { client.Transport = nil })
+	t.Cleanup(func() { client.Transport = original })
 }
 
 func TestCharge_WaitsForSlowProvider(t *testing.T) {

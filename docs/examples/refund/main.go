@@ -86,9 +86,11 @@ func (p payments) Handle(ctx context.Context, m worker.Message) (worker.Effects,
 	return effects, err
 }
 
-// client follows no redirect, which could turn the POST into a GET that succeeds.
+// client sends each request once. On a reused connection that drops, net/http would repeat a GET or a
+// request with an Idempotency-Key. A redirect could turn the POST into a GET that succeeds.
 var client = &http.Client{
 	Timeout:       10 * time.Second,
+	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
 
@@ -105,6 +107,7 @@ func (p payments) charge(ctx context.Context, orderID string) (string, error) {
 	}
 	defer response.Body.Close()
 
+	failure := fmt.Errorf("the provider responded with status %d", response.StatusCode)
 	switch response.StatusCode {
 	case http.StatusOK:
 		id, err := io.ReadAll(io.LimitReader(response.Body, 256))
@@ -114,8 +117,10 @@ func (p payments) charge(ctx context.Context, orderID string) (string, error) {
 		return string(id), err
 	case http.StatusPaymentRequired:
 		return "", nil
-	case http.StatusTooManyRequests:
-		return "", worker.NoEffect(errors.New("the provider is busy"))
+	case http.StatusBadRequest, http.StatusUnprocessableEntity: // only this request is at fault
+		return "", worker.Reject("InvalidCharge", worker.NoEffect(failure))
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests:
+		return "", worker.Unavailable("provider", worker.NoEffect(failure))
 	}
-	return "", fmt.Errorf("the provider responded with status %d", response.StatusCode)
+	return "", failure // in doubt
 }

@@ -39,6 +39,7 @@ func TestPayments_FollowTheProvidersAnswer(t *testing.T) {
 		"charged":      {[]answer{{200, "ch_1"}}, paid},
 		"declined":     {[]answer{{402, ""}}, `{"status":"Declined"}`},
 		"busy":         {[]answer{{429, ""}, {200, "ch_1"}}, paid},
+		"bad key":      {[]answer{{401, ""}, {403, ""}, {200, "ch_1"}}, paid},
 		"server error": {[]answer{{500, ""}}, open},
 		"redirect":     {[]answer{{302, ""}}, open},
 		"no charge ID": {[]answer{{200, ""}}, open},
@@ -68,6 +69,49 @@ func TestPayments_FollowTheProvidersAnswer(t *testing.T) {
 				}
 			}, "PROVIDER_URL="+url)
 		})
+	}
+}
+
+func TestPayments_RejectAnInvalidRequestWithoutDoubt(t *testing.T) {
+	t.Parallel()
+
+	for _, status := range []int{http.StatusBadRequest, http.StatusUnprocessableEntity} {
+		url := apptest.Server(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+
+		apptest.Test(t, program, func(_ *testing.T, s *apptest.Service) {
+			s.Given(stored("Open"))
+			s.WhenMessage(message("Pay")).ThenDeadLettered("InvalidCharge")
+			s.WhenMessage(message("Pay")).ThenDeadLettered("InvalidCharge") // after a doubt, it is ClaimExpired
+		}, "PROVIDER_URL="+url)
+	}
+}
+
+func TestClient_RepeatsNoRequestAfterADroppedConnection(t *testing.T) {
+	t.Parallel()
+
+	for method, header := range map[string]http.Header{
+		http.MethodGet:  {},
+		http.MethodPost: {"Idempotency-Key": {"7"}},
+	} {
+		var calls atomic.Int64
+		provider := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			if calls.Add(1) == 2 {
+				panic(http.ErrAbortHandler)
+			}
+		}))
+		t.Cleanup(provider.Close)
+
+		request, err := http.NewRequestWithContext(t.Context(), method, provider.URL, nil)
+		require.NoError(t, err)
+		request.Header = header
+
+		first, err := client.Do(request)
+		require.NoError(t, err)
+		require.NoError(t, first.Body.Close())
+
+		_, err = client.Do(request)
+		require.Error(t, err)
+		require.EqualValues(t, 2, calls.Load())
 	}
 }
 

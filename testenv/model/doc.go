@@ -36,6 +36,7 @@
 //   - Default and shared partitions; embedded and separate inbox records, also mixed with
 //     WithoutRecord.
 //   - Lost responses, late writes, and outages of up to 35 minutes, also at the moment of a charge.
+//   - An outage of the provider that pauses a step, under a backlog of mixed messages.
 //   - Kills, graceful stops under load, and a hung dependency beside healthy routes.
 //   - Duplicate detection, expiry of documents and records, and replicas with different opt-ins.
 //   - Manifest migrations of the consumer, key and partition, also with calls in doubt, and dead
@@ -92,8 +93,8 @@
 //   - The specification: model, lines.
 //   - What a seed generates: scenario, program, message, focus, group, layout, perkey. A feature
 //     that is added to any scenario has one file, with its expectations: atmostonce, conversation,
-//     crash, finer, lifetime, overlap, overtaken, rush, sale, stall, steps, stopped, throughput,
-//     unclaimed, unprotected, unstorable, webhook, whole.
+//     crash, finer, lifetime, outage, overlap, overtaken, rush, sale, stall, steps, stopped,
+//     throughput, unclaimed, unprotected, unstorable, webhook, whole.
 //   - What runs it: world, arrival, replica, handler, reconcile, provider, client, http, operator,
 //     bulk, erasure, incident, migration, quiet.
 //   - Its history: observation, stored, saved, report.

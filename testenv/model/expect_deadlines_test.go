@@ -62,7 +62,7 @@ func (c *checker) checkDeadlines() {
 			}
 		}
 
-		ready = max(ready, c.stalledUntil(t))
+		ready = max(ready, c.stalledUntil(t), c.pausedUntil(t))
 		if c.healthy(t) && t.settledAt > ready+bound {
 			c.misses.add("held up", "%v was ready at %v and settled at %v", t.message, ready, t.settledAt)
 		}

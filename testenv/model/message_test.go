@@ -99,13 +99,17 @@ const (
 	responseLost failure = "response lost"      // once, after the call has had its effect
 	callHangs    failure = "call hangs"         // likewise
 	callDropped  failure = "connection dropped" // likewise, and the handler does not mark the error
+	providerDown failure = "provider down"      // like responseLost, for the length of an outage
 )
 
 const slowRun = 3 * time.Second
 
-func (f failure) permanent() bool   { return f == poisonError || f == poisonPanic || f == fatal }
-func (f failure) temporary() bool   { return f != "" && f != slow && f != saleCloses && !f.permanent() }
-func (f failure) leavesDoubt() bool { return f == responseLost || f == callHangs || f == callDropped }
+func (f failure) permanent() bool { return f == poisonError || f == poisonPanic || f == fatal }
+func (f failure) temporary() bool { return f != "" && f != slow && f != saleCloses && !f.permanent() }
+
+func (f failure) leavesDoubt() bool {
+	return f == responseLost || f == callHangs || f == callDropped || f == providerDown
+}
 
 // end returns when a temporary failure ends. A stated outage outlasts all retries of a plain error.
 func (f failure) end() time.Duration {
@@ -114,6 +118,8 @@ func (f failure) end() time.Duration {
 		return retrySpread + time.Minute
 	case dependencyHangs:
 		return 2 * retrySpread
+	case providerDown:
+		return providerOutage
 	}
 
 	return recoveryTime

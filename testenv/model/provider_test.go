@@ -133,12 +133,12 @@ func (u *run) awaitResponse(ctx context.Context, step string, f failure) error {
 		return err
 	}
 
-	if u.replica.atMostOnce && (f == responseLost || f == callDropped) {
+	if u.replica.atMostOnce && (f == responseLost || f == callDropped || f == providerDown) {
 		return u.carelessError()
 	}
 
 	switch f {
-	case responseLost:
+	case responseLost, providerDown:
 		return worker.InDoubt(errGenerated)
 	case callDropped:
 		return u.droppedConnection()

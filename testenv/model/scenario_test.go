@@ -76,6 +76,7 @@ type features struct {
 	crashes, countsCrashes   bool // a message kills the process; sessions have a limit for that
 	crashPoint               crashPoint
 	longOutage               bool
+	providerOutage           bool // a backlog meets a provider whose calls end in doubt
 	stall                    stall
 	quietDay                 bool // a day passes at the end, and then senders repeat messages
 }
@@ -213,6 +214,7 @@ func generate(seed uint64) *scenario {
 	d.applyOvertakenLookups(s)
 	d.applyCrashes(s)
 	d.applyAtMostOnce(s)
+	d.applyProviderOutage(s)
 
 	return s
 }

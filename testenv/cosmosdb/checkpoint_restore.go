@@ -113,7 +113,7 @@ func restoreContainer(d *database, s savedContainer) (c *container, err error) {
 			return nil, fmt.Errorf("document %d: %w", saved.Number, err)
 		}
 		if !c.def.expired(v, now) { // a longer TTL must not bring it back
-			c.documents[v.documentID()] = v
+			c.put(v)
 		}
 	}
 	return c, nil

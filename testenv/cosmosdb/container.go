@@ -34,6 +34,22 @@ type container struct {
 	lsn       int64                   // counts committed transactions
 	created   int64                   // counts documents ever created
 	commits   []commit                // the newest commits, in order
+
+	// partitions lists the keys of documents by logical partition.
+	partitions map[string][]documentID
+}
+
+// put makes v the latest version of its document.
+func (c *container) put(v *version) {
+	if c.partitions == nil {
+		c.partitions = map[string][]documentID{}
+	}
+
+	id := v.documentID()
+	if c.documents[id] == nil {
+		c.partitions[id.partition] = append(c.partitions[id.partition], id)
+	}
+	c.documents[id] = v
 }
 
 // documentID identifies a document in a container.

@@ -107,7 +107,7 @@ func (a *Account) queryDocuments(req *request, c *container, key partitionKey) r
 	}
 
 	var candidates []*version
-	for _, v := range a.visible(c, w) {
+	for _, v := range a.searched(c, key, w) {
 		if v.key.hasPrefix(key) && c.def.inRange(v.key, within) && c.def.inRange(v.key, route.keys) &&
 			s.query.Loads(v.document(), s.params, c.def.indexing.indexes) {
 			candidates = append(candidates, v)
@@ -120,6 +120,23 @@ func (a *Account) queryDocuments(req *request, c *container, key partitionKey) r
 	r := page(req, c, s, candidates, single, route)
 	r.session = sessionToken(w.lsn)
 	return r
+}
+
+// searched returns the documents that a query looks at, in order of creation. As in Azure, the time
+// for a query in one partition does not grow with the others.
+func (a *Account) searched(c *container, key partitionKey, w view) []*version {
+	if len(key) == 0 || len(key) < len(c.def.keyPaths) {
+		return a.visible(c, w)
+	}
+
+	var list []*version
+	for _, id := range c.partitions[key.String()] {
+		if v := a.visibleVersion(c, c.documents[id], w); v != nil {
+			list = append(list, v)
+		}
+	}
+	slices.SortFunc(list, func(x, y *version) int { return int(x.seq - y.seq) })
+	return list
 }
 
 // checkCrossPartition rejects a cross-partition query that the client did not enable or the gateway

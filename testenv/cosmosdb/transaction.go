@@ -102,10 +102,9 @@ func (t *transaction) commit() {
 
 	for _, v := range t.pending {
 		v.commit = at
-		id := v.documentID()
-		v.previous = c.documents[id]
+		v.previous = c.documents[v.documentID()]
 		v.trimHistory()
-		c.documents[id] = v
+		c.put(v)
 	}
 }
 

@@ -122,7 +122,8 @@ func (a *attempt) inOrder(ctx context.Context) bool {
 	}
 
 	if a.step.Action == journal.Resubmit {
-		a.guard.resubmitted.Store(worker.RecordLocation{DocumentID: a.item.DocumentID, Partition: a.item.recordedIn}, true)
+		record := worker.RecordLocation{DocumentID: a.item.DocumentID, Partition: a.item.recordedIn}
+		a.guard.resubmitted.Store(record, true)
 	}
 	return true
 }

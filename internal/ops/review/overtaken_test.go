@@ -32,7 +32,8 @@ func (f listerFunc) ListRecords(_ context.Context, q worker.RecordQuery) (worker
 func inPartitions(t *testing.T, test func(*testing.T, *fixture)) {
 	inBubble(t, setup{}, func(t *testing.T, w *fixture) {
 		w.settings.Scope.Partition = "body:/order"
-		config := worker.Config{Admission: admission.Config{Partition: admission.MustParsePartitionSource("body:/order")}}
+		var config worker.Config
+		config.Admission.Partition = admission.MustParsePartitionSource("body:/order")
 
 		var err error
 		w.pipeline, err = worker.NewPipeline(config, w.store, worker.HandlerFunc(handle))
@@ -129,7 +130,8 @@ func TestOrder_IsNoOnlyWithoutDoubt(t *testing.T) {
 
 					before := time.Now().Add(-time.Minute)
 					c := orderCase{settings: &w.settings, properties: map[string]any{}}
-					c.Record = worker.Record{DocumentID: "k", SequenceNumber: 1, EnqueuedAt: before, CommittedAt: before}
+					c.Record = worker.Record{SequenceNumber: 1, EnqueuedAt: before, CommittedAt: before}
+					c.setKey("k", "")
 					change(&c)
 
 					m := message("m", `{"order":"A 1"}`)
@@ -247,7 +249,8 @@ func TestApply_ChecksTheOrderBeforeEachStep(t *testing.T) {
 
 func TestPlanFile_WithAnOrderCheckHasItsOwnVersion(t *testing.T) {
 	var file bytes.Buffer
-	require.NoError(t, review.Plan{PlanHeader: review.PlanHeader{ID: "p", Overtaken: notOvertaken.Overtaken}}.Write(&file))
+	header := review.PlanHeader{ID: "p", Overtaken: notOvertaken.Overtaken}
+	require.NoError(t, review.Plan{PlanHeader: header}.Write(&file))
 
 	plan, err := review.ReadPlan(&file)
 	require.NoError(t, err)

@@ -91,7 +91,8 @@ func (r *run) await(ctx context.Context, lastProgress time.Time) bool {
 		return ctx.Err() == nil && keepWaiting
 	case keepWaiting && len(held) > 0:
 		n := min(elsewhere, len(held))
-		r.reportPause(fmt.Sprintf("waiting for %d %s that another process has locked", n, textfmt.Plural(n, "dead letter")))
+		r.reportPause(fmt.Sprintf("waiting for %d %s that another process has locked",
+			n, textfmt.Plural(n, "dead letter")))
 		r.locks.StartOver(ctx)
 		return true
 	}

@@ -110,8 +110,9 @@ func (w *Worker) run(ctx context.Context, sys system) error {
 }
 
 // Ready returns nil if the worker is running, reaches the broker and the store, and passes the
-// checks of [Env.Ready]. Otherwise the error names each problem, and holds no secret. It reports the
-// worker's present state without a request of its own, and is safe for concurrent use.
+// checks of [Env.Ready]. Otherwise the error names each problem. It reports the last known state of
+// the broker and the store, and runs the checks, whose errors it includes unchanged. It is safe for
+// concurrent use.
 // Failing messages and outages of the handler's dependencies do not count.
 //
 // Do not use it for the readiness of a service that also serves requests, which would leave its

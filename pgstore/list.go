@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -38,6 +39,8 @@ const (
 		(SELECT ` + listColumns + ` FROM {schema}.inbox
 			WHERE id = $2::text AND ` + partitionOfRow + ` IS NULL AND (written_at, id) {after} ($3, $4))
 		ORDER BY at {order}, id {order} LIMIT $5`
+
+	selectSince = `SELECT ` + listColumns + ` FROM {schema}.inbox WHERE written_at >= $1::timestamptz`
 
 	// selectEventSources takes one step in the primary key for each source. The IDs that begin with
 	// "name." are those from there up to "name/".
@@ -154,6 +157,31 @@ func scanPage(rows pgx.Rows, q worker.RecordQuery) (worker.RecordPage, error) {
 
 	rows.Close()
 	return page, rows.Err()
+}
+
+// ScanRecordsSince is for the operator commands. It visits the inbox records that were written since
+// a time, in any order and as [Store.ListRecords] returns them. The server reads the whole inbox.
+func (s *Store) ScanRecordsSince(ctx context.Context, since time.Time, visit func(worker.Record)) error {
+	return s.call(ctx, func(c conn) error {
+		rows, err := c.Query(ctx, s.qualify(selectSince), since)
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+
+		for rows.Next() {
+			var at position
+			r, err := scanRecord("", listedRow{rows, &at})
+			if err != nil {
+				return err
+			}
+
+			r.DocumentID = at.id
+			r.Partition = cmp.Or(r.Partition, at.id)
+			visit(*r)
+		}
+		return rows.Err()
+	})
 }
 
 // EventSources is for the operator commands. It returns up to limit sources of the CloudEvents and

@@ -92,27 +92,33 @@ type partitionCommits struct {
 	more bool
 }
 
-// commitsOf summarises a page of records. It skips those of messages that have changed nothing.
+// commitsOf summarises a page of records.
 func commitsOf(page worker.RecordPage, s source.Settings) partitionCommits {
 	p := partitionCommits{more: page.Next != ""}
 	for _, r := range page.Records {
-		switch {
-		case r.Claim != nil, r.Stale, r.Ignored != "", source.Abandoned(r):
-		case !fromSource(r, s):
-			arrived := r.EnqueuedAt
-			if r.SequenceNumber == 0 || arrived.IsZero() {
-				arrived = r.CommittedAt
-			}
-			if arrived.After(p.lastOther) {
-				p.lastOther = arrived
-			}
-		case cmp.Or(r.EnqueuedAt.Compare(p.last.enqueuedAt), cmp.Compare(r.SequenceNumber, p.last.sequence)) > 0:
-			p.last = commit{
-				name:        cmp.Or(source.ReadableMessageID(r.MessageID), r.DocumentID),
-				sequence:    r.SequenceNumber,
-				enqueuedAt:  r.EnqueuedAt,
-				committedAt: r.CommittedAt,
-			}
+		p = p.with(r, s)
+	}
+	return p
+}
+
+// with adds a record, unless its message has changed nothing.
+func (p partitionCommits) with(r worker.Record, s source.Settings) partitionCommits {
+	switch {
+	case r.Claim != nil, r.Stale, r.Ignored != "", source.Abandoned(r):
+	case !fromSource(r, s):
+		arrived := r.EnqueuedAt
+		if r.SequenceNumber == 0 || arrived.IsZero() {
+			arrived = r.CommittedAt
+		}
+		if arrived.After(p.lastOther) {
+			p.lastOther = arrived
+		}
+	case cmp.Or(r.EnqueuedAt.Compare(p.last.enqueuedAt), cmp.Compare(r.SequenceNumber, p.last.sequence)) > 0:
+		p.last = commit{
+			name:        cmp.Or(source.ReadableMessageID(r.MessageID), r.DocumentID),
+			sequence:    r.SequenceNumber,
+			enqueuedAt:  r.EnqueuedAt,
+			committedAt: r.CommittedAt,
 		}
 	}
 

@@ -30,6 +30,7 @@ type orderSearch struct {
 	// hopeless is set once the role may not query, or a query has used up its attempts. The
 	// remaining partitions would each fail as slowly.
 	hopeless atomic.Bool
+	sessions sessionSearch
 
 	mu         sync.Mutex
 	partitions map[string]func() (partitionCommits, bool) // guarded by mu
@@ -48,6 +49,19 @@ func (r *Reviewer) withOrder(examine examineFunc) examineFunc {
 }
 
 func (s *orderSearch) order(ctx context.Context, item Item) Order {
+	order := s.orderInPartition(ctx, item)
+	if s.hopeless.Load() {
+		return order
+	}
+
+	order, err := s.sessions.order(ctx, s.Reviewer, item, order, func(worker.Record) bool { return false })
+	if err != nil {
+		s.hopeless.Store(true)
+	}
+	return order
+}
+
+func (s *orderSearch) orderInPartition(ctx context.Context, item Item) Order {
 	if order, ok := orderWithoutQuery(item, s.settings); ok {
 		return order
 	}
@@ -99,6 +113,7 @@ type orderGuard struct {
 	// resubmitted holds the [worker.RecordLocation] of each copy that the run sends. If it resubmits
 	// dead letters 1 and 2, the copy of 1 becomes message 3, which has not overtaken 2.
 	resubmitted sync.Map
+	sessions    sessionSearch
 }
 
 // recentRecords is the number of records that cover the time between two steps of a partition.
@@ -130,6 +145,18 @@ func (a *attempt) inOrder(ctx context.Context) bool {
 
 // currentOrder returns the dead letter's order, which is unknown after an error.
 func (a *attempt) currentOrder(ctx context.Context) (Order, error) {
+	order, err := a.currentOrderInPartition(ctx)
+	if err != nil {
+		return order, err
+	}
+
+	return a.guard.sessions.order(ctx, a.Reviewer, a.item, order, func(r worker.Record) bool {
+		_, own := a.guard.resubmitted.Load(worker.RecordLocation{DocumentID: r.DocumentID, Partition: r.Partition})
+		return own
+	})
+}
+
+func (a *attempt) currentOrderInPartition(ctx context.Context) (Order, error) {
 	if order, ok := orderWithoutQuery(a.item, a.settings); ok {
 		return order, nil
 	}

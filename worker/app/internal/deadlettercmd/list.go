@@ -33,7 +33,7 @@ func newList(h Host) *cobra.Command {
 Each verdict is computed from the message, the store and the queue's settings. The exit code is 1 if
 the store could not be read for some messages.
 
-A dead letter is overtaken if an inbox record in its partition is of a later message. A resubmitted
+A dead letter is overtaken if a later message of its session or partition is recorded. A resubmitted
 copy counts as a later message. A commit that has left no record, as with WithoutRecord, is not
 seen. If the records cannot tell, the note is order-unknown, and show and plan say why.
 

@@ -8,6 +8,7 @@ import (
 	"github.com/orderworker/orderworker/internal/ops/journal"
 	opsqueue "github.com/orderworker/orderworker/internal/ops/queue"
 	"github.com/orderworker/orderworker/internal/ops/review"
+	"github.com/orderworker/orderworker/testenv/history"
 	"github.com/orderworker/orderworker/testenv/servicebus"
 )
 
@@ -52,11 +53,12 @@ func (o operator) actInBulk(d dice) {
 		o.importAll(a, letters)
 	}
 
+	events := o.history.Events()[began:]
 	for _, later := range items {
 		o.checkBulkWait(later, items)
 		for _, earlier := range items {
 			if earlier.letter.Sequence < later.letter.Sequence {
-				o.checkBulkOrder(earlier, later, began)
+				o.checkBulkOrder(earlier, later, events)
 			}
 		}
 	}
@@ -105,14 +107,14 @@ func (o operator) checkBulkWait(item *bulkItem, all map[int64]*bulkItem) {
 // checkBulkOrder checks that a handler runs only after the earlier messages of its session and
 // partition have their answers, and not at all if one of its session is left unapplied. A message
 // that the handler ignores has nothing to apply, and a worker would go on after it too.
-func (o operator) checkBulkOrder(earlier, later *bulkItem, began int) {
+func (o operator) checkBulkOrder(earlier, later *bulkItem, events []history.Event) {
 	sameSession := earlier.session != "" && earlier.session == later.session
 	samePartition := o.reviewer.Settings().Partitioned() && earlier.attempt.partition == later.attempt.partition
 	out := earlier.outcome
 	leftUnapplied := out.Verdict == review.NeverApplied && !out.Result.Removed() && !out.Ignored
 
 	answered := false
-	for _, e := range o.history.Events()[began:] {
+	for _, e := range events {
 		answered = answered || e.Op == opAnswer && e.Sequence == earlier.attempt.number
 		if e.Op != opBegin || e.Sequence != later.attempt.number {
 			continue

@@ -336,7 +336,7 @@ func (c Claims) consequence(claim Claim, step string, done bool) (journal.Result
 
 	next := "A retry with the same key"
 	if claim.Caller() == "" {
-		next = "Reprocessing the message, or repeating its edit or import,"
+		next = "The message's next retry, reprocessing it, or repeating its edit or import"
 	}
 
 	switch {

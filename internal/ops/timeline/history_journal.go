@@ -37,7 +37,7 @@ func (g *gathering) addActions(ctx context.Context, s *FlowSource) {
 		g.gap(s, "The journal could not be read: %v", err)
 	}
 	if truncated {
-		g.gap(s, "Only the newest %d actions of operators were searched.", maxHistoryActions)
+		g.gap(s, "Only the newest %d actions of operators were searched. Look up a key for older ones.", maxHistoryActions)
 	}
 
 	var removals []journal.Entry

@@ -130,7 +130,11 @@ func TestPause_ThirtyHoursAddOnlyTheProbes(t *testing.T) {
 		lastCharge: 31 * time.Hour,
 	}
 	for _, s := range pauseSetups {
-		o.test(t, s, 2000)
+		orders := 2000
+		if !s.deferral {
+			orders = 300 // renewing 2,000 locks for so long takes minutes of CPU time
+		}
+		o.test(t, s, orders)
 	}
 }
 

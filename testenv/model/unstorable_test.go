@@ -9,8 +9,9 @@ import (
 	"github.com/orderworker/orderworker/worker/workerhttp"
 )
 
-// applyUnstorableRequest sends a request that only responds to some programs without separate inbox
-// records, which have nowhere to keep that. The queue must still recover from a later outage.
+// applyUnstorableRequest sends a request that only changes a document to some programs without
+// separate inbox records, which have nowhere to keep its response. The queue must still recover from
+// a later outage.
 func (d dice) applyUnstorableRequest(s *scenario) {
 	if !s.embedded || s.migration != noMigration || !d.percent(25) {
 		return
@@ -36,7 +37,8 @@ func (w *world) sendUnstorable(target int) {
 	}
 
 	greet := worker.HandlerFunc(func(context.Context, worker.Message) (worker.Effects, error) {
-		return workerhttp.Respond(worker.Effects{}, http.StatusOK, document{})
+		change := worker.Apply(worker.Upsert(view, encode(document{})))
+		return workerhttp.Respond(change, http.StatusOK, document{})
 	})
 	send := func(c connection) {
 		got := r.post(c, &message{key: "unstorable", via: viaHTTP}, greet)

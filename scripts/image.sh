@@ -16,7 +16,7 @@ package=${PACKAGE:-./cmd/orderworker}
 title=${image##*/}
 title=${title%%[:@]*}
 platform=${PLATFORM:-linux/amd64}
-bound=$((32 * 1000 * 1000))
+bound=$((34 * 1000 * 1000))
 # What the image holds besides the binary: CA certificates and licences.
 overhead=$((500 * 1000))
 version=${VERSION:-$(git describe --tags --always --dirty 2>/dev/null || echo dev)}

@@ -239,7 +239,7 @@ func (f *throttledFleet) endOutage(throughput int) {
 
 	f.mu.Lock()
 	clear(f.events)
-	f.charge = 0
+	f.charge, f.listings = 0, 0
 	f.mu.Unlock()
 
 	f.throughput = throughput
@@ -280,28 +280,38 @@ func (f *throttledFleet) request(done func() bool) {
 	}
 }
 
-// listingCharge is what the emulator charges a query for each outbox, in request units.
-const listingCharge = 0.22
-
-// drain makes requests until done returns true, and checks the targets for n outboxes. The ideal
-// time is what the throughput allows if each is listed once and no race is lost.
-func (f *throttledFleet) drain(n int, slowdown float64, done func() bool) {
+// drain makes requests until done returns true, and checks the targets for n outboxes and messages.
+// The listings may take maxListings of the throughput.
+//
+// They have a target of their own because their number is a matter of chance: relays begin at
+// random outboxes, and list again each time they meet. The ideal time is what the throughput allows
+// for the work and those listings, if no race is lost.
+func (f *throttledFleet) drain(n int, maxListings float64, done func() bool) {
 	began := time.Now()
 	f.request(done)
-	took := time.Since(began).Seconds()
+	available := time.Since(began).Seconds() * float64(f.throughput)
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	ideal := (f.charge + listingCharge*float64(n)) / float64(f.throughput)
+	slowdown := available / (f.charge + f.listings)
+	listings := f.listings / available
 	throttled := float64(f.throttled) / float64(n)
-	f.Logf("%.0f s, %.2f of the ideal time, %.2f throttled requests each", took, took/ideal, throttled)
+	f.Logf("%.3f of the ideal time, %.3f for listings, %.3f throttled requests each", slowdown, listings, throttled)
 
 	assert.Zero(f, f.refused.Load(), "refused requests")
 	assert.Zero(f, f.events[worker.EventBreakerOpened])
 	assert.Zero(f, f.events[worker.EventNotReady])
 	assert.LessOrEqual(f, throttled, 0.1*float64(max(2, len(f.stops)/2)), "each relay begins unpaced")
-	assert.LessOrEqual(f, took/ideal, slowdown)
+	assert.LessOrEqual(f, listings, maxListings)
+
+	// When a fast relay leaves the rest to a slow one, that one's pacer needs up to ten seconds to
+	// speed up, which is a tenth of these backlogs.
+	maxSlowdown := 1.05
+	if len(f.stops) > 1 {
+		maxSlowdown += 0.1
+	}
+	assert.LessOrEqual(f, slowdown, maxSlowdown)
 }
 
 // sends returns the number of messages that have reached the destination, including copies.
@@ -316,15 +326,15 @@ func TestThrottledRelay_LeavesRoomForRequests(t *testing.T) {
 		name                 string
 		programs, committers int
 		settings             []string
-		// slowdown is higher with more relays, because each lists the backlog.
-		slowdown float64
+		// maxListings is higher with more relays, because each lists the backlog.
+		maxListings float64
 	}{
-		{name: "one replica", programs: 1, slowdown: 1.1},
-		{name: "two replicas", programs: 2, slowdown: 1.1},
-		{name: "eight replicas", programs: 8, slowdown: 1.35},
-		{name: "only committers", committers: 2, slowdown: 1.1},
-		{name: "programs and committers", programs: 2, committers: 2, slowdown: 1.25},
-		{name: "shared partitions", programs: 2, settings: []string{"WORKER_PARTITION=property:account"}, slowdown: 1.1},
+		{name: "one replica", programs: 1, maxListings: 0.04},
+		{name: "two replicas", programs: 2, maxListings: 0.12},
+		{name: "eight replicas", programs: 8, maxListings: 0.22},
+		{name: "only committers", committers: 2, maxListings: 0.12},
+		{name: "programs and committers", programs: 2, committers: 2, maxListings: 0.18},
+		{name: "shared partitions", programs: 2, settings: []string{"WORKER_PARTITION=property:account"}, maxListings: 0.12},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			simulation.Long(t)
@@ -342,7 +352,7 @@ func TestThrottledRelay_LeavesRoomForRequests(t *testing.T) {
 				}
 
 				f.endOutage(400)
-				f.drain(outboxes, tt.slowdown, func() bool { return f.count(worker.EventRelayed) >= outboxes })
+				f.drain(outboxes, tt.maxListings, func() bool { return f.count(worker.EventRelayed) >= outboxes })
 				require.Equal(f, outboxes, f.sends())
 			})
 		})
@@ -379,6 +389,8 @@ func TestThrottledRelay_ListsLargeOutboxesSeldomDuringOutage(t *testing.T) {
 	})
 }
 
+// The shares are those of one replica's pacer. A second replica would give all of its tokens to
+// messages while its relay waits for the next sweep, which can take as long as this backlog.
 func TestThrottledRelay_SharesWithIncomingMessages(t *testing.T) {
 	simulation.Long(t)
 
@@ -386,19 +398,19 @@ func TestThrottledRelay_SharesWithIncomingMessages(t *testing.T) {
 		const each = 1000
 		f.leaveOutboxes(each)
 		f.startProgram()
-		f.startProgram()
 		f.endOutage(400)
 		f.enqueue("late-", each)
 
 		behind := 0 // the progress of the slower backlog, while the other lasts
-		f.drain(each, 1.1, func() bool {
+		f.drain(2*each, 0.04, func() bool {
 			relayed, created := f.count(worker.EventRelayed), f.count(worker.EventCreated)
 			if max(relayed, created) < each*9/10 {
 				behind = min(relayed, created)
 			}
 			return min(relayed, created) >= each
 		})
-		require.Greater(f, behind, each/3)
+		f.Logf("the slower backlog had reached %d", behind)
+		require.Greater(f, behind, each*2/3)
 	})
 }
 

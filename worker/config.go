@@ -20,8 +20,9 @@ type Config struct {
 	// Concurrency is the maximum number of messages handled and committed concurrently. The same
 	// number again may be awaiting settlement. Defaults to 16.
 	//
-	// With 1, a worker without sessions runs and commits messages in the order in which it receives
-	// them, while nothing fails. Later messages overtake one that is retried or delivered again.
+	// With 1, a worker without sessions runs and commits messages in the order of the queue, while
+	// nothing fails. Later messages overtake one that is retried or delivered again. To keep that
+	// order, it receives one message per round trip to Service Bus.
 	Concurrency int
 
 	// Sessions must be true if the queue requires sessions. Each session's messages are processed

@@ -182,7 +182,7 @@ func (s *trackingService) storedByLoop(t *testing.T, backlog []parcelScan) map[s
 	require.NoError(t, err)
 
 	for left := len(backlog); left > 0; {
-		messages, err := receiver.ReceiveMessages(t.Context(), 10, nil)
+		messages, err := receiver.ReceiveMessages(t.Context(), 1, nil) // a call that is not filled can reorder
 		require.NoError(t, err)
 		left -= len(messages)
 

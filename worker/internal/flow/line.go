@@ -8,9 +8,9 @@ import (
 // A line makes the messages of a consumer with one slot take their first passes in the order of
 // their arrival. It is safe for concurrent use.
 //
-// The slot alone would not. Suppose that messages paid and shipped arrive together, and each gets a
-// goroutine. If paid takes longer to hash, shipped asks for the slot first, and paid then overwrites
-// its status. The same happens if paid gives up the slot while its partition is throttled.
+// The slot alone would not. Suppose that messages paid and shipped arrive in quick succession, and
+// each gets a goroutine. If paid takes longer to hash, shipped asks for the slot first, and paid then
+// overwrites its status. The same happens if paid gives up the slot while its partition is throttled.
 type line struct {
 	mu sync.Mutex
 	// places has a channel for each message. Only the first is closed.

@@ -105,8 +105,12 @@ func (r *Receiver) room() (n int, wait time.Duration) {
 }
 
 // limitWhileSingly limits a batch to one message while an undecodable one may be in the queue.
+//
+// A single slot always receives singly, because it keeps the queue's order. Suppose that a call for
+// three messages returns with one. If paid arrives before the next call, the client releases it, and
+// shipped overtakes it on the credit that is left.
 func (r *Receiver) limitWhileSingly(n int) int {
-	if time.Now().Before(r.singlyUntil) {
+	if r.config.Concurrency == 1 || time.Now().Before(r.singlyUntil) {
 		return min(n, 1)
 	}
 	return n

@@ -178,6 +178,7 @@ func allForms(t *testing.T, test func(t *testing.T, h worker.Handler)) {
 type recordingSender struct {
 	count atomic.Int64
 	down  atomic.Bool
+	ids   sync.Map
 }
 
 func (s *recordingSender) Send(_ context.Context, _ string, messages []*azservicebus.AMQPAnnotatedMessage) error {
@@ -185,8 +186,19 @@ func (s *recordingSender) Send(_ context.Context, _ string, messages []*azservic
 		return context.DeadlineExceeded
 	}
 
+	for _, m := range messages {
+		s.ids.Store(m.Properties.MessageID, true)
+	}
 	s.count.Add(int64(len(messages)))
 	return nil
+}
+
+// distinct counts the MessageIds.
+func (s *recordingSender) distinct() (n int) {
+	for range s.ids.Range {
+		n++
+	}
+	return n
 }
 
 func (*recordingSender) Close(context.Context) error { return nil }

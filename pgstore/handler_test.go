@@ -18,7 +18,9 @@ import (
 	"github.com/orderworker/orderworker/worker/storetest"
 )
 
-func TestHandler_CopiesCommitAndSendOnce(t *testing.T) {
+// A copy sends the outgoing message again if the first send takes two seconds, as it can on a busy
+// machine. TestOutbox_DuplicatesLeaveYoungOutboxToOwner counts the sends, in simulated time.
+func TestHandler_CopiesCommitOnceAndSendOneMessageID(t *testing.T) {
 	t.Parallel()
 
 	allForms(t, func(t *testing.T, h worker.Handler) {
@@ -31,7 +33,7 @@ func TestHandler_CopiesCommitAndSendOnce(t *testing.T) {
 		require.Equal(t, reason.ContentConflict, conflict.Reason)
 
 		b.requireStored(1)
-		require.EqualValues(t, 1, b.sent.count.Load())
+		require.Equal(t, 1, b.sent.distinct())
 		require.Zero(t, b.number(`SELECT count(*) FROM orderworker.outbox`))
 	})
 }

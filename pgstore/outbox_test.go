@@ -48,8 +48,9 @@ func TestRelay_ReplicasShareABacklog(t *testing.T) {
 	b.exec(`UPDATE orderworker.outbox SET written_at = now() - interval '1 hour'`)
 
 	var listed int
-	for _, err := range b.store.ScanOutboxes(t.Context()) {
+	for u, err := range b.store.ScanOutboxes(t.Context()) {
 		require.NoError(t, err)
+		require.Less(t, u.Age, u.Idle, "the age counts from the commit, which was not moved back")
 		listed++
 	}
 	require.Equal(t, backlog, listed, "pages of growing size")

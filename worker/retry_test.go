@@ -142,7 +142,12 @@ func TestRetry_FloodOfPoisonMessages(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		e.stop(first)
 		e.start(c)
-		e.awaitStored(4*time.Minute, 250)
+
+		// The first replica may have deferred the whole flood as an outage, and made every commit since.
+		// Only another commit tells the others that the route works. They must then wake the healthy
+		// messages, which are not due for ten minutes.
+		e.enqueue("next", 1)
+		e.awaitStored(8*time.Minute, 251)
 
 		for i := 0; !e.drained(); i++ {
 			require.Less(e, i, 30, "%+v", e.counts())

@@ -51,6 +51,9 @@ type throttledFleet struct {
 	charge float64
 	// listings is the cost of the relays' queries.
 	listings float64
+	// longestRest is the longest time between two relayed outboxes.
+	longestRest time.Duration
+	relayedAt   time.Time
 }
 
 // throttledAccounts numbers the endpoints, because azcosmos keeps caches for each.
@@ -108,6 +111,13 @@ func (f *throttledFleet) Do(r *http.Request) (*http.Response, error) {
 func (f *throttledFleet) Observe(e worker.Event) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
+	if e.Kind == worker.EventRelayed {
+		if f.events[e.Kind] > 0 {
+			f.longestRest = max(f.longestRest, time.Since(f.relayedAt))
+		}
+		f.relayedAt = time.Now()
+	}
 	f.events[e.Kind]++
 }
 
@@ -294,7 +304,16 @@ func (f *throttledFleet) drain(n int, maxListings float64, done func() bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	slowdown := available / (f.charge + f.listings)
+	// A relay that has sent less than a sixth of its listing leaves the remainder to the others. With
+	// more than six, all of them may do so, and nothing is sent until the first sweeps again.
+	var unused float64
+	if len(f.stops) > 6 {
+		f.Logf("the longest rest took %v", f.longestRest.Round(time.Second))
+		assert.LessOrEqual(f, f.longestRest, 90*time.Second, "the longest wait for a sweep")
+		unused = f.longestRest.Seconds() * float64(f.throughput)
+	}
+
+	slowdown := (available - unused) / (f.charge + f.listings)
 	listings := f.listings / available
 	throttled := float64(f.throttled) / float64(n)
 	f.Logf("%.3f of the ideal time, %.3f for listings, %.3f throttled requests each", slowdown, listings, throttled)

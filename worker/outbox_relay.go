@@ -71,7 +71,8 @@ const (
 // # Throttling
 //
 // After a 429, an outbox needs a token of the pacer before it is taken up, as a message does before
-// its run. The listing needs none, and neither does marking an outbox as sent.
+// its run. The listing needs none, and neither does marking an outbox as sent. A throttled page
+// of the listing lets other requests go first; see [pace.Costly].
 type outboxRelay struct {
 	outboxes    *outboxes
 	pacer       *pace.Pacer
@@ -100,7 +101,7 @@ func (r outboxRelay) sweep(ctx context.Context) *outboxSweep {
 	// The listing needs no token, because it reads on only as its outboxes are sent, or after a
 	// rest. Its 429s must not slow the replica: it visits every physical partition, so any hot one
 	// would cause them.
-	listing := pace.Urgent(r.pacer.WithTracker(ctx))
+	listing := pace.Costly(r.pacer.WithTracker(ctx))
 
 	var window []Unsent
 	size, windowBegan := 0, time.Now()

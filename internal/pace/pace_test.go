@@ -219,6 +219,27 @@ func TestPacer_RepeatsGoFirstAndUrgentOnesDoNotQueue(t *testing.T) {
 	})
 }
 
+func TestRepeats_CostlyRequestGivesWayUntilStarved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const hint = time.Second
+
+		waits := func(ctx context.Context) []time.Duration {
+			ctx = new(pace.Pacer).WithTracker(ctx)
+			repeats := pace.From(ctx).Repeats(ctx)
+
+			var took []time.Duration
+			for began := time.Now(); repeats.Wait(ctx, hint); began = time.Now() {
+				took = append(took, time.Since(began))
+			}
+			return took
+		}
+
+		const later = hint + 20*time.Millisecond
+		require.Equal(t, []time.Duration{hint, hint, hint, hint}, waits(pace.Urgent(t.Context())))
+		require.Equal(t, []time.Duration{later, later, later, hint}, waits(pace.Costly(t.Context())))
+	})
+}
+
 func TestPacer_RepeatsStopQueueingWhileNothingIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pace.Pacer

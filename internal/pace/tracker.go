@@ -16,6 +16,8 @@ const (
 	// starvedAfter is the time without an accepted write after which repeats need no token. At a
 	// low rate they would lose to the store's other clients until those looked like an outage.
 	starvedAfter = maxRepeatTime / 2
+	// headStart is how much later than others a [Costly] request is repeated: a few round trips.
+	headStart = 20 * time.Millisecond
 
 	// ClientPatience is how long a client's request waits for a token, and how long it must stay
 	// throttled to slow later ones.
@@ -42,6 +44,7 @@ type Tracker struct {
 type (
 	trackerKey struct{}
 	urgentKey  struct{}
+	costlyKey  struct{}
 )
 
 // WithTracker returns a context with a new tracker.
@@ -53,6 +56,18 @@ func (p *Pacer) WithTracker(ctx context.Context) context.Context {
 // for calls that must not queue behind new work, such as a step's result, the renewal and release
 // of a claim, a probe, or an HTTP request that has begun.
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
+
+// Costly is [Urgent] for requests that can take most of a second's throughput. They are repeated
+// just after the others that were throttled with them.
+//
+// Suppose that a client's read and the listings of six relays are all told to come back in the next
+// second. If they came together, two pages could use up that second before the read arrived, and so
+// on until the client was turned away.
+//
+// A request gives way only for starvedAfter, so that the store's other clients cannot shut it out.
+func Costly(ctx context.Context) context.Context {
+	return context.WithValue(Urgent(ctx), costlyKey{}, true)
+}
 
 // From returns the tracker of ctx, or nil.
 func From(ctx context.Context) *Tracker {
@@ -135,6 +150,10 @@ func (r *Repeats) Wait(ctx context.Context, hint time.Duration) bool {
 	defer cancel()
 
 	delay := max(hint, repeatBackoff.Wait(r.count))
+	if ctx.Value(costlyKey{}) != nil && time.Since(r.began) < starvedAfter {
+		delay += headStart
+	}
+
 	r.count++
 	if hint < time.Until(r.giveUp) && backoff.Sleep(limited, delay) && r.awaitToken(limited) {
 		return true

@@ -22,6 +22,8 @@ type slowRenewals struct {
 	takes time.Duration
 
 	running, finished, overlaps atomic.Int64
+	// closedEarly is true if a session was closed during a renewal.
+	closedEarly atomic.Bool
 }
 
 func (b *slowRenewals) OpenSessions(ctx context.Context) (worker.SessionAcceptor, error) {
@@ -57,6 +59,45 @@ func (s slowSession) RenewMessageLock(
 	err := s.SessionReceiver.RenewMessageLock(context.WithoutCancel(ctx), m, o)
 	time.Sleep(b.takes)
 	return err
+}
+
+func (s slowSession) Close(ctx context.Context) error {
+	if s.broker.running.Load() > 0 {
+		s.broker.closedEarly.Store(true)
+	}
+	return s.SessionReceiver.Close(ctx)
+}
+
+func TestSession_CloseWaitsBrieflyForRenewal(t *testing.T) {
+	for _, tt := range []struct {
+		name         string
+		renewalTakes time.Duration
+		closedEarly  bool
+	}{
+		{name: "the renewal returns", renewalTakes: 500 * time.Millisecond},
+		{name: "the renewal is stuck", renewalTakes: 2 * time.Second, closedEarly: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			bubble(t, sessionQueue(), func(e *env) {
+				c := sessionConfig()
+				c.StoreTimeout = time.Second // so that the commit needs no renewal
+				e.handler = pausing(c.LockDuration/2 + 100*time.Millisecond)
+				b := &slowRenewals{
+					SessionBroker: worker.NewBroker(e.client, "orders").(worker.SessionBroker),
+					takes:         tt.renewalTakes,
+				}
+
+				e.sendSessions(1, 1)
+				w := e.startWithBroker(c, b)
+				time.Sleep(c.LockDuration/2 + 50*time.Millisecond)
+				require.EqualValues(e, 1, b.running.Load())
+
+				e.stop(w)
+				require.Equal(e, tt.closedEarly, b.closedEarly.Load())
+				require.True(e, e.drained())
+			})
+		})
+	}
 }
 
 // The SDK writes a session's expiry without synchronisation, so overlapping renewals are a data

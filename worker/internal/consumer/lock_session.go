@@ -87,6 +87,19 @@ func (l *sessionLock) awaitCall(ctx context.Context) bool {
 	}
 }
 
+// pauseCalls waits briefly for a call in flight, and holds off others, so that the session can be
+// closed. Suppose that a shutdown cancels a renewal just before its frame is written. go-amqp 1.7
+// then hands the credit back to the link, and waits forever if closing has ended that link first.
+func (l *sessionLock) pauseCalls() (resume func()) {
+	ctx, cancel := context.WithTimeout(context.Background(), supervise.Grace)
+	defer cancel()
+
+	if !l.awaitCall(ctx) {
+		return func() {}
+	}
+	return func() { <-l.calling }
+}
+
 // keepsOrder checks by a peek that a message which may have been overtaken is still in the session.
 // Suppose that replica A loses its connection, and B accepts the session, completes the message and
 // closes the session. A's SDK then locks the session again, so a renewal would succeed although the

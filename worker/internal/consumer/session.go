@@ -109,6 +109,10 @@ func (s *session) yield() {
 func (s *session) close() {
 	s.yield()
 	s.completions.Wait()
+
+	resume := s.lock.pauseCalls()
+	defer resume()
+
 	if err := closeBounded(s.receiver.Close); err != nil {
 		s.connection.fault.Store(&err)
 	}
